@@ -9,8 +9,8 @@ A line that begins with `$ ` is a command (a backslash at its end continues it, 
 is its answer, word for word; `...` stands for anything. A program's last comment says what it `prints`. The node
 answers at localhost:4001 as far as the page can tell.
 
-The node of a page that uses history.json archives to a directory with that file. A command that ends with `&` runs
-until the page is finished. See ExampleValues for log indexes and other values that differ between runs.
+A command that ends with `&` runs until the page is finished. See ExampleValues for log indexes and other values that
+differ between runs.
 """
 import contextlib
 import glob
@@ -27,6 +27,9 @@ sys.path.insert(0, os.path.join(TOP, "tests/cluster"))
 import harness  # noqa: E402
 from harness import Cluster  # noqa: E402
 
+
+# It needs a cluster from `rqlited init`, so tests/cluster/history_undo_test.py runs it.
+RECOVERY_GUIDE = os.path.join(TOP, "docs/point-in-time-recovery.md")
 
 # Language of a block, name of its file, and what runs it. Rust and C# need packages from the network: not here.
 PROGRAMS = {
@@ -167,13 +170,6 @@ class ExampleValues:
         return match is not None
 
 
-def history_flags(folder):
-    path = os.path.join(folder, "history.json")
-    with open(path, "w", encoding="utf-8") as file:
-        json.dump({"type": "file", "sub": {"dir": os.path.join(folder, "history")}}, file)
-    return ["-history", path]
-
-
 @contextlib.contextmanager
 def in_background(command, folder, environment):
     process = subprocess.Popen(["bash", "-c", "exec " + command], cwd=folder, env=environment, stdin=subprocess.DEVNULL)
@@ -184,20 +180,8 @@ def in_background(command, folder, environment):
         process.wait(30)
 
 
-def run_page(path):
-    """Number of commands that were run."""
-    text = read(path)
-    shown = [*examples(text), *programs(text)]
-    if not shown:
-        return 0
+def run_examples(path, shown, node, folder):
     with contextlib.ExitStack() as stack:
-        folder = stack.enter_context(tempfile.TemporaryDirectory())
-        flags = ["-watch"] if "/db/changes" in text else []
-        flags += history_flags(folder) if "-config history.json" in text else []
-        cluster = stack.enter_context(Cluster(1, flags))
-        cluster.start()
-        node = cluster.nodes[0]
-        followers = stack.enter_context(Followers(text, folder, node.http_addr))
         tools = os.path.dirname(harness.BINARY)
         environment = dict(
             os.environ,
@@ -207,7 +191,7 @@ def run_page(path):
             PYTHONPATH=os.path.join(TOP, "clients", "python"),  # in place of the installed wheel
             GOCACHE=os.path.expanduser("~/.cache/go-build"),  # or Go compiles its own library first
         )
-        values, past_port = ExampleValues(text), str(harness.free_port())
+        values, past_port = ExampleValues(read(path)), str(harness.free_port())
         for command, wanted in shown:
             real = re.sub(r"\b4011\b", past_port, values.fill_in(command).replace("localhost:4001", node.http_addr))
             if real.endswith(" &"):
@@ -230,6 +214,22 @@ def run_page(path):
                 wanted,
                 got,
             )
+
+
+def run_page(path):
+    """Number of commands that were run."""
+    text = read(path)
+    shown = [*examples(text), *programs(text)]
+    if not shown or path == RECOVERY_GUIDE:
+        return 0
+    with contextlib.ExitStack() as stack:
+        folder = stack.enter_context(tempfile.TemporaryDirectory())
+        flags = ["-watch"] if "/db/changes" in text else []
+        cluster = stack.enter_context(Cluster(1, flags))
+        cluster.start()
+        node = cluster.nodes[0]
+        followers = stack.enter_context(Followers(text, folder, node.http_addr))
+        run_examples(path, shown, node, folder)
         followers.check()
         return len(shown) + len(followers.running)
 

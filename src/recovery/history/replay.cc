@@ -169,7 +169,22 @@ Result<> Replay::run_to(Index index) {
   return {};
 }
 
+Result<> Replay::save_within_next(std::size_t proposals, const std::string& path) {
+  RQ_TRY(const Cursor::Entry* const entry, next_entry());
+  if (entry == nullptr || proposals > entry->group.proposals.size())
+    return fail(not_restorable(timeline_, Point::at(mark_.index.next())));
+  Cursor::Entry part = *entry;
+  part.group.proposals.resize(proposals);
+  RQ_CHECK(execute(part, nullptr));
+  return copy(path);
+}
+
 Result<> Replay::apply(const Cursor::Entry& entry, std::vector<command::Outcome>* results) {
+  RQ_CHECK(execute(entry, results));
+  return compare_chain(entry);
+}
+
+Result<> Replay::execute(const Cursor::Entry& entry, std::vector<command::Outcome>* results) {
   if (context_.canceled) return fail(Errc::Canceled);
   RQ_CHECK(open_executor());
   RQ_CHECK(note_doubt(entry));
@@ -198,7 +213,7 @@ Result<> Replay::apply(const Cursor::Entry& entry, std::vector<command::Outcome>
     return fail(applied.error().code,
                 "cannot replay entry " + std::to_string(entry.mark.index.value) + ": " + applied.error().text());
   mark_ = entry.mark;
-  return compare_chain(entry);
+  return {};
 }
 
 Result<> Replay::note_doubt(const Cursor::Entry& entry) {
@@ -301,13 +316,17 @@ Result<std::string> Replay::save(const std::string& path) {
     RQ_CHECK(context_.disk.rename(paths.database, path));
     return doubt;
   }
+  RQ_CHECK(copy(path));
+  return prove();
+}
+
+Result<> Replay::copy(const std::string& path) {
   RQ_TRY(const std::unique_ptr<io::File> file, context_.disk.open(path, io::OpenMode::CreateNew));
   RQ_CHECK(read_pages([&](std::uint64_t offset, std::string_view chunk) {
     context_.progress({"write", offset, 0});
     return file->write_at(offset, chunk);
   }));
-  RQ_CHECK(file->sync());
-  return prove();
+  return file->sync();
 }
 
 }  // namespace rq::history

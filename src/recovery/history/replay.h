@@ -62,12 +62,17 @@ class Replay {
   // the outcome of each of its proposals.
   Result<const Cursor::Entry*> step(std::vector<command::Outcome>* results = nullptr);
   Result<> run_to(Index index);
-  Result<std::uint64_t> digest();  // executor::ImageDigest
+  Result<std::uint64_t> digest();          // executor::ImageDigest
+  Result<> copy(const std::string& path);  // to a new, synced SQLite file; a later proof covers it
 
   // These end the replay. They return why the state is not proven, or nothing if it is. An unproven state is an error
   // unless the context allows it.
   Result<std::string> prove();
   Result<std::string> save(const std::string& path);  // a complete and synced SQLite file, in the context's directory
+
+  // Ends the replay with a copy() of the state after the first proposals of the next entry. The cluster never
+  // committed that state, so only another replay, of the whole entry, can prove anything.
+  Result<> save_within_next(std::size_t proposals, const std::string& path);
 
  private:
   struct SettingsListener final : executor::Listener {
@@ -80,6 +85,7 @@ class Replay {
   Result<> open_executor();
   Result<const Cursor::Entry*> next_entry();
   Result<> apply(const Cursor::Entry& entry, std::vector<command::Outcome>* results);
+  Result<> execute(const Cursor::Entry& entry, std::vector<command::Outcome>* results);
   Result<> note_doubt(const Cursor::Entry& entry);
   Result<> compare_chain(const Cursor::Entry& entry);
   Result<> refuse_if_unproven(const std::string& why) const;

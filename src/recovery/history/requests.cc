@@ -133,7 +133,14 @@ std::string json_members(const Write& write) {
     append_json_string(out, statement.sql());
     out += ",\"parameters\":" + parameters_json(statement) + "}";
   }
-  return out + (write.stopped ? "],\"stopped\":true" : "]");
+  return out + (write.stopped ? "],\"stopped\":true" : "]") + author_members(write.request.author());
+}
+
+std::string author_members(const pb::Author& author) {
+  std::string out;
+  if (!author.user().empty()) append_json_string(out += ",\"user\":", author.user());
+  if (!author.token_id().empty()) append_json_string(out += ",\"token_id\":", author.token_id());
+  return out;
 }
 
 std::string_view kind_of(const pb::HistoryEvent& event) {

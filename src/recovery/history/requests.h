@@ -18,8 +18,10 @@ Result<std::vector<Write>> writes_of(const Cursor::Entry& entry);  // Errc::Corr
 
 // The SQL and parameters on one line, with control characters escaped.
 std::string to_text(const pb::Statement& statement);
-// The members "statements" and, if it applies, "stopped" of a JSON object.
+// The members "statements" and, if they apply, "stopped" and those of the author, of a JSON object.
 std::string json_members(const Write& write);
+// The members "user" and "token_id", each after a comma, if they are known.
+std::string author_members(const pb::Author& author);
 
 // "load", "restore", "skip", "new_chain", "extensions" or "clock".
 std::string_view kind_of(const pb::HistoryEvent& event);

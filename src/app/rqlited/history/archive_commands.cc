@@ -6,9 +6,11 @@
 
 #include "app/rqlited/history/command.h"
 #include "app/rqlited/history/database_list.h"
+#include "app/rqlited/history/write_text.h"
 #include "base/go_text.h"
 #include "history/inventory.h"
 #include "history/maintenance.h"
+#include "history/proposals.h"
 #include "history/requests.h"
 #include "history/rules.h"
 #include "restore/history_json.h"
@@ -100,25 +102,35 @@ class LogPrinter {
     };
     if (const pb::HistoryEvent* const barrier = entry.barrier()) {
       const std::string text = "-- " + history::describe(*barrier);
-      if (!RE2::PartialMatch(text, pattern_)) return {};
-      return line(text, R"("event":")" + std::string(history::kind_of(*barrier)) + "\"");
+      const pb::Author author = history::control_proposal(entry.group).load_image().author();
+      if (!is_wanted(author) || !RE2::PartialMatch(text, pattern_)) return {};
+      return line(text + author_comment(author),
+                  R"("event":")" + std::string(history::kind_of(*barrier)) + "\"" + history::author_members(author));
     }
     RQ_TRY(const std::vector<history::Write> writes, history::writes_of(entry));
-    for (const history::Write& write : writes) {
-      const auto& statements = write.request.statements();
-      if (!command_.flags.match.empty() && std::ranges::none_of(statements, [this](const pb::Statement& statement) {
-            return RE2::PartialMatch(statement.sql(), pattern_) ||
-                   RE2::PartialMatch(history::to_text(statement), pattern_);
-          }))
-        continue;
+    const bool full = command_.flags.full || command_.flags.match.empty();
+    for (std::size_t i = 0; i < writes.size(); ++i) {
+      const history::Write& write = writes[i];
+      if (!is_wanted(write.request.author()) || !matches(write.request)) continue;
       if (command_.flags.json) {
-        RQ_CHECK(line({}, history::json_members(write)));
+        const std::string number = writes.size() > 1 ? ",\"request\":" + std::to_string(i + 1) : "";
+        RQ_CHECK(line({}, history::json_members(write) + number));
         continue;
       }
-      for (const pb::Statement& statement : statements)
-        RQ_CHECK(line(history::to_text(statement) + (write.stopped ? "  -- the request was stopped" : ""), {}));
+      for (const std::string& text : full ? full_lines(write) : brief_lines(write, pattern_))
+        RQ_CHECK(line(text + comments_on(writes, i), {}));
     }
     return {};
+  }
+
+  bool is_wanted(const pb::Author& author) const {
+    return command_.flags.user.empty() || author.user() == command_.flags.user;
+  }
+
+  bool matches(const pb::Request& request) const {
+    return command_.flags.match.empty() || std::ranges::any_of(request.statements(), [this](const pb::Statement& one) {
+             return RE2::PartialMatch(one.sql(), pattern_) || RE2::PartialMatch(history::to_text(one), pattern_);
+           });
   }
 
   HistoryCommand& command_;

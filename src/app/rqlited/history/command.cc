@@ -1,5 +1,6 @@
 #include "app/rqlited/history/command.h"
 
+#include <fcntl.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -67,6 +68,27 @@ Result<history::ReplayContext> HistoryCommand::replay_context(const std::string&
                                 .canceled = canceled_,
                                 .progress = [this](const history::Progress& progress) { show(progress); },
                                 .warn = [this](const std::string& text) { warn(text); }};
+}
+
+// SQLite would apply a WAL or a rollback journal of an earlier file with this name to the new one.
+Result<std::filesystem::path> HistoryCommand::output_path() const {
+  if (flags.output == "-") return fail(Errc::BadRequest, "-o must name a file; standard output is not supported");
+  const std::string path = std::filesystem::absolute(flags.output).string();
+  for (const char* const suffix : {"", "-wal", "-journal"}) {
+    std::error_code ignored;  // then creating the file fails
+    if (std::filesystem::exists(std::filesystem::symlink_status(path + suffix, ignored)))
+      return fail(Errc::AlreadyExists, path + suffix + " exists and is never replaced; choose another name with -o");
+  }
+  return std::filesystem::path(path);
+}
+
+Result<> HistoryCommand::publish(const std::string& from, const std::filesystem::path& to) {
+  if (::renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) != 0) {
+    if (errno != EINVAL && errno != ENOSYS)
+      return fail(Errc::Io, "cannot create " + to.string() + ": " + std::generic_category().message(errno));
+    RQ_CHECK(disk.link(from, to.string()));  // NFS has no such rename
+  }
+  return disk.sync_dir(to.parent_path().string());
 }
 
 Result<> HistoryCommand::print(const std::string& line) {

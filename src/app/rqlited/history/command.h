@@ -4,6 +4,8 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <cstdint>
+#include <filesystem>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,6 +22,9 @@ struct HistoryFlags {
   std::string config, output, match, when, extensions_path, tmp_dir, auth, http_addr = "localhost:4011";
   std::string database;  // empty: `main`
   bool json = false, unproven = false, each_entry = false, extensions_trust = false;
+  std::string user, skip_tables;
+  bool full = false, skip_conflicts = false;
+  std::uint64_t index = 0, request = 0;  // 0: not given
   history::TimelineId timeline;
   std::optional<history::Point> at, from, to;
 };
@@ -47,6 +52,9 @@ class HistoryCommand {
   Result<std::string> make_scratch(const std::string& parent = {});
   // The same, and prepares SQLite and its extensions for replays in it.
   Result<history::ReplayContext> replay_context(const std::string& parent = {});
+  // The absolute path of -o, which must not exist, and the move of a finished file from the scratch directory to it.
+  Result<std::filesystem::path> output_path() const;
+  Result<> publish(const std::string& from, const std::filesystem::path& to);
   // Reports progress as lines of JSON on standard output instead of as text on standard error.
   void report_progress_as_json() { json_progress_ = true; }
 
@@ -78,6 +86,7 @@ Result<int> history_log(HistoryCommand& command);
 Result<int> history_forget(HistoryCommand& command);
 Result<int> history_find(HistoryCommand& command);
 Result<int> history_restore(HistoryCommand& command);
+Result<int> history_undo(HistoryCommand& command);
 Result<int> history_verify(HistoryCommand& command);
 Result<int> history_serve(HistoryCommand& command);
 

@@ -31,10 +31,13 @@ struct Subcommand {
 constexpr std::array kSubcommands = {
     Subcommand{"list", "", "Show the timelines, their restorable ranges, loads, restores and databases", " ",
                " timeline json ", history_list},
-    Subcommand{"log", " [-from POINT] [-to POINT] [-match REGEX]", "Print the archived write requests", " ",
-               " timeline json from to match ", history_log},
+    Subcommand{"log", " [-from POINT] [-to POINT] [-match REGEX] [-user NAME]", "Print the archived write requests",
+               " ", " timeline json from to match user full ", history_log},
     Subcommand{"find", " -from POINT -when SQL", "Find the first entry after which a query is true", " from when ",
                " timeline json to each-entry unproven tmp-dir extensions-path extensions-trust ", history_find},
+    Subcommand{
+        "undo", " -index N [-o FILE]", "Write the SQL that reverses one write and keeps all later ones", " index ",
+        " timeline json o request skip-conflicts skip-tables unproven extensions-path extensions-trust ", history_undo},
     Subcommand{"restore", " -at POINT -o FILE", "Write a past state to a new SQLite file", " at o ",
                " timeline json unproven extensions-path extensions-trust ", history_restore},
     Subcommand{"serve", " -at POINT", "Serve a past state as a temporary read-only node", " at ",
@@ -85,14 +88,23 @@ void declare(const Subcommand& subcommand, config::FlagSet& flags, HistoryFlags&
   const auto boolean = [&](const char* name, bool& value, const char* help) {
     if (takes(name)) flags.boolean(name, value, help);
   };
+  const auto number = [&](const char* name, std::uint64_t& value, const char* help) {
+    if (takes(name)) flags.unsigned_integer(name, value, help);
+  };
   flags.path("config", out.config, "The JSON file that the nodes are given with -history");
   flags.text("database", texts.database, "Name of the database; by default main");
   text("timeline", texts.timeline, "ID of the timeline; needed if the archive has several that could be meant");
   text("at", texts.at, "The POINT to restore");
   text("from", texts.from, "The POINT to begin at");
   text("to", texts.to, "The POINT to end at; by default latest");
-  text("o", out.output, "The SQLite file to create; an existing file is never replaced");
+  text("o", out.output, "The file to create; an existing file is never replaced");
   text("match", out.match, "Show only requests whose SQL or parameters match this regular expression, in any case");
+  text("user", out.user, "Show only the writes of this user");
+  boolean("full", out.full, "With -match, print long requests completely");
+  number("index", out.index, "Log index of the write, as `rqlited history log` shows it");
+  number("request", out.request, "Which request of that log entry to undo, from 1; by default all");
+  boolean("skip-conflicts", out.skip_conflicts, "Leave the rows that conflict with later writes, and undo the rest");
+  text("skip-tables", out.skip_tables, "Comma-separated tables to leave as they are, such as an audit log");
   text("when", out.when, "A query that returns one number, such as SELECT count(*) < 100 FROM orders");
   boolean("each-entry", out.each_entry, "Run the query after every entry; finds what is true for less than a second");
   text("http-addr", out.http_addr, "Address to serve on");
@@ -109,6 +121,7 @@ Result<> parse_values(const Texts& texts, const config::FlagSet& flags, HistoryF
   RQ_TRY(out.timeline, restore::parse_timeline(texts.timeline));
   if (const RE2 pattern(out.match, RE2::Quiet); !pattern.ok())
     return fail(Errc::BadRequest, "-match is not a valid regular expression: " + pattern.error());
+  if (flags.given("request") && out.request == 0) return fail(Errc::BadRequest, "-request counts from 1");
   const WallTime now = SystemClock().wall();
   for (const auto& [name, text, point] :
        {std::tuple("at", &texts.at, &out.at), std::tuple("from", &texts.from, &out.from),

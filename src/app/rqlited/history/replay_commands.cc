@@ -1,12 +1,10 @@
 // history restore, find and verify: the subcommands that replay the archive in this process.
-#include <fcntl.h>
-
 #include <algorithm>
-#include <cerrno>
 #include <cstdio>
 #include <filesystem>
 
 #include "app/rqlited/history/command.h"
+#include "app/rqlited/history/write_text.h"
 #include "base/go_text.h"
 #include "history/search.h"
 #include "history/verify.h"
@@ -20,25 +18,6 @@ namespace {
 using history::Mark;
 using history::Point;
 using history::Timeline;
-
-// SQLite would apply a WAL or a rollback journal of an earlier file with this name to the new one.
-Result<> check_is_free(const std::string& path) {
-  for (const char* const suffix : {"", "-wal", "-journal"}) {
-    std::error_code ignored;  // then creating the file fails
-    if (std::filesystem::exists(std::filesystem::symlink_status(path + suffix, ignored)))
-      return fail(Errc::AlreadyExists, path + suffix + " exists and is never replaced; choose another name with -o");
-  }
-  return {};
-}
-
-Result<> move_without_replacing(io::Disk& disk, const std::string& from, const std::filesystem::path& to) {
-  if (::renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) != 0) {
-    if (errno != EINVAL && errno != ENOSYS)
-      return fail(Errc::Io, "cannot create " + to.string() + ": " + std::generic_category().message(errno));
-    RQ_CHECK(disk.link(from, to.string()));  // NFS has no such rename
-  }
-  return disk.sync_dir(to.parent_path().string());
-}
 
 // A bound of a search. Unlike a point to restore, a time that is not restorable moves to the nearest one inside.
 enum class Bound : std::uint8_t { From, To };
@@ -64,10 +43,11 @@ Result<> print_found(HistoryCommand& command, const history::Found& found) {
   if (found.barrier)
     text += "\n  " + history::describe(*found.barrier) + "; writes that followed it may also be the cause";
   std::vector<std::string> requests;
-  for (const history::Write& write : found.writes) {
+  for (std::size_t i = 0; i < found.writes.size(); ++i) {
+    const history::Write& write = found.writes[i];
     RQ_TRY(const std::string results, results_json(found.results[static_cast<std::size_t>(write.position)]));
     requests.push_back("{" + history::json_members(write) + "," + results + "}");
-    for (const pb::Statement& statement : write.request.statements()) text += "\n  " + history::to_text(statement);
+    for (const std::string& line : full_lines(write)) text += "\n  " + line + comments_on(found.writes, i);
     if (!write.request.has_unit()) text += "\n    {" + history::printable(results) + "}";
   }
   const std::string before = restore::point_before(found.mark.index);
@@ -131,9 +111,7 @@ Result<int> verify_point(HistoryCommand& command, const Point& point) {
 Result<int> history_restore(HistoryCommand& command) {
   const HistoryFlags& flags = command.flags;
   if (flags.json) command.report_progress_as_json();
-  if (flags.output == "-") return fail(Errc::BadRequest, "-o must name a file; standard output is not supported");
-  const std::filesystem::path path = std::filesystem::absolute(flags.output);
-  RQ_CHECK(check_is_free(path.string()));
+  RQ_TRY(const std::filesystem::path path, command.output_path());
   RQ_TRY(const history::ReplayContext context, command.replay_context(path.parent_path().string()));
   RQ_TRY(const restore::Located located, command.locate(flags.at.value_or(Point())));
   const auto& [timeline, mark] = located;
@@ -142,7 +120,7 @@ Result<int> history_restore(HistoryCommand& command) {
   if (!replay->base().agreed)
     command.warn("no majority of the nodes confirmed the base at " + describe(replay->base().name.mark));
   RQ_TRY(const std::string doubt, replay->save(file));
-  RQ_CHECK(move_without_replacing(command.disk, file, path));
+  RQ_CHECK(command.publish(file, path));
   JsonTree tree;
   restore::put_mark(tree, mark);
   tree["timeline"] = id_text(timeline.id);

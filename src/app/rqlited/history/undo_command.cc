@@ -1,0 +1,184 @@
+// history undo: restores the states around a write, and reports what undo::reverse() makes of them.
+#include <algorithm>
+#include <filesystem>
+
+#include "app/rqlited/history/command.h"
+#include "app/rqlited/history/write_text.h"
+#include "base/go_text.h"
+#include "config/validate.h"
+#include "executor/settings.h"
+#include "history/write_states.h"
+#include "restore/history_json.h"
+#include "undo/undo.h"
+
+namespace rq::app {
+namespace {
+
+constexpr std::size_t kListedMax = 20;  // requests, and conflicts of each table
+
+std::string requests_text(const history::WriteStates& states, std::size_t selected) {
+  std::string text = describe(states.mark);
+  const std::size_t count = states.writes.size();
+  for (std::size_t i = 0; i < count; ++i) {
+    if (selected == 0 ? i >= kListedMax : i + 1 != selected) continue;
+    for (const std::string& line : brief_lines(states.writes[i], RE2("")))
+      text += "\n  " + line + comments_on(states.writes, i);
+  }
+  if (count == 1) return text;
+  return text + "\nThis log entry holds " + std::to_string(count) + " requests, possibly of other clients. " +
+         (selected == 0 ? "ALL are undone, unless you choose one with -request N." : "The others are kept.");
+}
+
+std::string tables_text(const std::vector<undo::TableSummary>& tables) {
+  std::vector<std::vector<std::string>> rows{{"table", "inserted", "updated", "deleted", "conflicts"}};
+  for (const undo::TableSummary& table : tables)
+    rows.push_back({history::printable(table.name), std::to_string(table.inserted), std::to_string(table.updated),
+                    std::to_string(table.deleted), std::to_string(table.conflicts)});
+  std::size_t width = 0;
+  for (const auto& row : rows) width = std::max(width, row[0].size());
+  std::string text;
+  for (const auto& row : rows) {
+    text += row[0] + std::string(width - row[0].size(), ' ');
+    for (std::size_t i = 1; i < row.size(); ++i) text += std::string(11 - std::min(row[i].size(), 10UL), ' ') + row[i];
+    text += '\n';
+  }
+  return text;
+}
+
+std::string report_text(const undo::Report& report, const history::Mark& present) {
+  std::string text = report.tables.empty() ? "" : tables_text(report.tables);
+  const auto add = [&text](const std::string& line) { text += history::printable(line) + "\n"; };
+  for (const std::string& change : report.other_changes) add("The write " + change + ".");
+  for (const undo::TableSummary& table : report.tables) {
+    std::size_t count = 0;
+    for (const undo::Conflict& conflict : report.conflicts)
+      if (conflict.table == table.name && ++count <= kListedMax)
+        add("conflict: " + table.name + " (" + conflict.row + "): " + conflict.reason);
+    if (count > kListedMax)
+      add("conflict: " + std::to_string(count - kListedMax) + " more rows of " + table.name + "; -json lists all");
+  }
+  for (const std::string& note : report.notes) add("note: " + note);
+  return text + "Checked against the later writes up to " + describe(present) + ".";
+}
+
+void put_report(JsonTree& tree, const undo::Report& report) {
+  const auto text = [](const std::string& value) {
+    std::string json;
+    append_json_string(json, value);
+    return json;
+  };
+  tree["other_changes"].set_raw(restore::json_array(report.other_changes, text));
+  tree["notes"].set_raw(restore::json_array(report.notes, text));
+  tree["tables"].set_raw(restore::json_array(report.tables, [](const undo::TableSummary& table) {
+    JsonTree one;
+    one["name"] = table.name;
+    one["inserted"] = table.inserted;
+    one["updated"] = table.updated;
+    one["deleted"] = table.deleted;
+    one["conflicts"] = table.conflicts;
+    return restore::json_of(one);
+  }));
+  tree["conflicts"].set_raw(restore::json_array(report.conflicts, [](const undo::Conflict& conflict) {
+    JsonTree one;
+    one["table"] = conflict.table;
+    one["row"] = conflict.row;
+    one["reason"] = conflict.reason;
+    return restore::json_of(one);
+  }));
+}
+
+class UndoCommand final : private sql::Cancellation {
+ public:
+  explicit UndoCommand(HistoryCommand& command) : command_(command), flags_(command.flags) {}
+
+  Result<int> run() {
+    std::filesystem::path path;
+    if (!flags_.output.empty()) {
+      RQ_TRY(path, command_.output_path());
+    }
+    RQ_TRY(const history::ReplayContext context, command_.replay_context(path.parent_path().string()));
+    RQ_CHECK(restore_states(context));
+    if (!flags_.json) RQ_CHECK(command_.print(requests_text(states_, flags_.request)));
+    const std::string script = context.dir + "/undo.sql";
+    RQ_TRY(const undo::Report report, write_script(script));
+    if (report.has_script && !path.empty()) RQ_CHECK(command_.publish(script, path));
+    RQ_CHECK(command_.print(flags_.json ? json(report) : report_text(report, present_) + next_step(report)));
+    if (report.has_script) return 0;
+    if (report.conflicts.empty())
+      return fail(Errc::BadRequest, "there is nothing to undo: the write changed no rows and no schema");
+    if (flags_.skip_conflicts) return fail(Errc::BadRequest, "there is nothing to undo: all rows are in conflict");
+    return fail(Errc::BadRequest,
+                "later writes conflict with the undo, or it has already been applied; to leave those rows as they are "
+                "and undo the rest, add -skip-conflicts");
+  }
+
+ private:
+  bool canceled() const override { return command_.canceled().load(std::memory_order_relaxed); }
+
+  Result<> restore_states(const history::ReplayContext& context) {
+    const Index index{flags_.index};
+    RQ_TRY(const history::Timeline timeline, command_.timeline_for(history::Point::at(index)));
+    RQ_TRY(const restore::Located present, command_.locate(history::Point()));
+    present_ = present.mark;
+    RQ_TRY(states_,
+           history::restore_around(context, {timeline, index, flags_.request, present.timeline, present_.index}));
+    RQ_CHECK(command_.reader.resolve(timeline, history::Point::at(index)));  // fails if another timeline disputes it
+    for (const pb::HistoryEvent& event : timeline.events)
+      if (event.kind() == pb::HistoryEvent::LOAD && event.index() > index.value)
+        command_.warn("after the write, at index " + std::to_string(event.index()) + ", " + history::describe(event));
+    return {};
+  }
+
+  Result<undo::Report> write_script(const std::string& path) {
+    const undo::Options options{
+        .before = states_.before,
+        .after = states_.after,
+        .present = states_.present,
+        .title = "Undoes " + (flags_.request == 0 ? "" : "request " + std::to_string(flags_.request) + " of ") +
+                 describe(states_.mark) + " in database " + (flags_.database.empty() ? "main" : flags_.database) + ".",
+        .skip_tables = config::split_list(flags_.skip_tables),
+        .skip_conflicts = flags_.skip_conflicts,
+        .foreign_keys = executor::foreign_keys(states_.settings),
+        .case_sensitive_like = executor::case_sensitive_like(states_.settings),
+        .cancellation = this};
+    RQ_TRY(const std::unique_ptr<io::File> file, command_.disk.open(path, io::OpenMode::CreateNew));
+    std::error_code ignored;  // some file systems have no modes
+    std::filesystem::permissions(path, std::filesystem::perms::owner_read | std::filesystem::perms::owner_write,
+                                 ignored);
+    const auto append = [&](std::string_view piece) {
+      return file->write_at(std::exchange(bytes_, bytes_ + piece.size()), piece);
+    };
+    RQ_TRY(undo::Report report, undo::reverse(options, append));
+    RQ_CHECK(file->sync());
+    return report;
+  }
+
+  std::string next_step(const undo::Report& report) const {
+    if (!report.has_script) return {};
+    if (flags_.output.empty()) return "\nAdd -o FILE to write the SQL that undoes this.";
+    return "\nWrote " + flags_.output + " (" + friendly_size(bytes_) + "). To apply it, run the shell with " +
+           (flags_.database.empty() ? "" : "-D " + flags_.database + " ") + "-f " + flags_.output;
+  }
+
+  std::string json(const undo::Report& report) const {
+    JsonTree tree;
+    restore::put_mark(tree, states_.mark);
+    restore::put_mark(tree["checked"], present_);
+    tree["requests"] = std::uint64_t{states_.writes.size()};
+    put_report(tree, report);
+    if (report.has_script && !flags_.output.empty()) tree["file"] = flags_.output;
+    return restore::json_of(tree);
+  }
+
+  HistoryCommand& command_;
+  const HistoryFlags& flags_;
+  history::WriteStates states_;
+  history::Mark present_;
+  std::uint64_t bytes_ = 0;  // of the script
+};
+
+}  // namespace
+
+Result<int> history_undo(HistoryCommand& command) { return UndoCommand(command).run(); }
+
+}  // namespace rq::app

@@ -1,0 +1,24 @@
+// How `history log` and `history undo` show a write request to people. Pure.
+#pragma once
+
+#include <re2/re2.h>
+
+#include <cstddef>
+#include <string>
+#include <vector>
+
+#include "history/requests.h"
+
+namespace rq::app {
+
+// One line for each statement.
+std::vector<std::string> full_lines(const history::Write& write);
+// The same for a short request. Of a long one, such as an import, only excerpts of the first statements that match,
+// and a line that says so.
+std::vector<std::string> brief_lines(const history::Write& write, const RE2& pattern);
+
+// Comments for the end of a line, or nothing.
+std::string author_comment(const pb::Author& author);
+std::string comments_on(const std::vector<history::Write>& writes, std::size_t which);
+
+}  // namespace rq::app

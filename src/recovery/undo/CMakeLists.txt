@@ -1,0 +1,1 @@
+component(undo COLD DEPS base command sql)

@@ -1,0 +1,94 @@
+#include "undo/row_sql.h"
+
+namespace rq::undo {
+namespace {
+
+// The primary key may have another collation than its column.
+std::string key_part(const Object& table, const Column& part) {
+  const bool own = find_column(table.columns, part.name)->collation == part.collation;
+  return quoted_name(part.name) + (own ? "" : " COLLATE " + quoted_name(part.collation));
+}
+
+}  // namespace
+
+std::string column_list(const Columns& columns, std::string_view prefix) {
+  return list_of(columns, ", ", [&](const Column& column) { return std::string(prefix) + quoted_name(column.name); });
+}
+
+Columns writable_columns(const Object& table) {
+  Columns columns = table.columns;
+  std::erase_if(columns, [](const Column& column) { return column.generated; });
+  return columns;
+}
+
+// Unlike a chain of AND, a CASE stays within SQLite's limit on the depth of expressions. Equal numbers can still
+// differ: in their type, or, without an affinity, in the sign of zero, which atan2() reveals.
+std::string same_values(const Columns& columns) {
+  if (columns.empty()) return "1";
+  const auto differs = [](const Column& column) {
+    const std::string name = quoted_name(column.name);
+    std::string pattern = "WHEN +t.$1 IS NOT +u.$1 COLLATE BINARY";
+    if (column.affinity != "TEXT" && column.affinity != "REAL") pattern += " OR typeof(t.$1) <> typeof(u.$1)";
+    if (column.affinity == "BLOB") pattern += " OR (+t.$1 = 0 AND atan2(t.$1, -1) <> atan2(u.$1, -1))";
+    return compose(pattern + " THEN 0", {name});
+  };
+  return "CASE " + list_of(columns, " ", differs) + " ELSE 1 END";
+}
+
+std::string same_identity(const Object& table) {
+  if (table.key.empty()) return compose("t.$1 = u.$1", {table.rowid});
+  return list_of(table.key, " AND ", [&](const Column& part) {
+    return compose("t.$1 = u.$2", {key_part(table, part), quoted_name(part.name)});
+  });
+}
+
+std::string fingerprint(std::span<const Column> columns, std::string_view alias) {
+  constexpr std::size_t kArgumentsMax = 100;
+  std::string out = "concat_ws(','";
+  for (std::size_t i = 0; i < columns.size(); ++i) {
+    if (i > 0 && i % kArgumentsMax == 0) out += ") || concat_ws(',', ';'";
+    // quote() ends a text at its first NUL.
+    out += compose(", iif(typeof($1.$2) = 'text', 't' || hex($1.$2), quote($1.$2))",
+                   {alias, quoted_name(columns[i].name)});
+  }
+  return out + ")";
+}
+
+std::string StagedRows::create() const {
+  const auto declare = [](const Column& column) {
+    return quoted_name(column.name) + " " + column.affinity +
+           (column.collation == "BINARY" ? "" : " COLLATE " + quoted_name(column.collation));
+  };
+  return compose("CREATE TABLE $1(rq_n INTEGER PRIMARY KEY, rq_update, $2$3$4)",
+                 {name, table.rowid.empty() ? "" : "rq_rowid INT, ", table.key.empty() ? "rq_copies, " : "",
+                  list_of(table.columns, ", ", declare)});
+}
+
+std::string StagedRows::label() const {
+  if (table.key.empty()) return "'rowid=' || u.rq_rowid";
+  return list_of(table.key, " || ', ' || ", [](const Column& part) {
+    return compose("$1 || quote(u.$2)", {quoted_text(part.name + "="), quoted_name(part.name)});
+  });
+}
+
+std::string StagedRows::is_at() const {
+  return table.rowid.empty() ? same_identity(table) : "t." + table.rowid + " = u.rq_rowid";
+}
+
+std::string StagedRows::exists() const {
+  return compose("EXISTS (SELECT 1 FROM $1 t WHERE $2 AND $3)",
+                 {table.in(kPresent), is_at(), same_values(table.columns)});
+}
+
+std::string StagedRows::selects(std::string_view condition) const {
+  if (!table.rowid.empty()) return compose("$1 IN (SELECT rq_rowid FROM $2 WHERE $3)", {table.rowid, name, condition});
+  const std::string key = list_of(table.key, ", ", [this](const Column& part) { return key_part(table, part); });
+  return compose("($1) IN (SELECT $1 FROM $2 WHERE $3)", {key, name, condition});
+}
+
+std::string StagedRows::copies_in(const char* state) const {
+  return compose("SELECT $1 AS f, count(*) AS copies FROM $2 t WHERE $1 IN (SELECT $1 FROM $3 t) GROUP BY 1",
+                 {fingerprint(table.columns, "t"), table.in(state), name});
+}
+
+}  // namespace rq::undo

@@ -1,0 +1,42 @@
+// SQL expressions that identify and compare rows. Pure.
+//
+// The alias `t` always means a row of a real table, and `u` the row with which it is compared.
+#pragma once
+
+#include <span>
+#include <string>
+
+#include "undo/schema.h"
+
+namespace rq::undo {
+
+std::string column_list(const Columns& columns, std::string_view prefix = {});
+Columns writable_columns(const Object& table);
+
+// Whether t and u have the same types and bytes in these columns, whatever their affinities and collations.
+std::string same_values(const Columns& columns);
+// Whether t and u, which are rows of the table in two states, have the same key, or else the same rowid.
+std::string same_identity(const Object& table);
+// Text that is equal for rows with the same values.
+std::string fingerprint(std::span<const Column> columns, std::string_view alias);
+
+// A temporary table of the script, with copies of rows. Besides their columns, it has these:
+//   rq_n       the number of the change; both versions of an updated row have the same
+//   rq_update  whether an UPDATE can reverse the change; otherwise the row is deleted and inserted
+//   rq_rowid   if the table has Object::rowid
+//   rq_copies  if the table has no key: for a deleted row, how many identical rows the write left
+struct StagedRows {
+  Object table;
+  std::string name;  // qualified
+
+  std::string create() const;
+  std::string label() const;   // the key of u, for people
+  std::string is_at() const;   // t is in the place of u
+  std::string exists() const;  // the present table has u in its place, with the same values
+  // The present table's row, without an alias, is in the place of a staged row for which the condition holds.
+  std::string selects(std::string_view condition) const;
+  // A query for the fingerprint `f` and the number `copies` of the rows of a state that equal a staged row.
+  std::string copies_in(const char* state) const;
+};
+
+}  // namespace rq::undo

@@ -1,0 +1,145 @@
+// For tests: a database in SQLite itself, without any of the server's code, and the undo of one of its writes.
+#pragma once
+
+#include <gtest/gtest.h>
+#include <openssl/sha.h>
+#include <sqlite3.h>
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <string>
+#include <vector>
+
+#include "base/hex.h"
+#include "undo/undo.h"
+
+namespace rq::undo {
+
+class TestDatabase {
+ public:
+  explicit TestDatabase(const std::string& setup) {
+    EXPECT_NE(::mkdtemp(dir_.data()), nullptr);
+    sqlite3_open(":memory:", &db_);
+    sqlite3_create_function(db_, "sha256", 1, SQLITE_UTF8, nullptr, sha256, nullptr, nullptr);
+    must("PRAGMA foreign_keys=ON; " + setup + "; PRAGMA user_version=0");
+  }
+  TestDatabase(const TestDatabase&) = delete;
+  TestDatabase& operator=(const TestDatabase&) = delete;
+  ~TestDatabase() {
+    sqlite3_close(db_);
+    std::error_code ignored;
+    std::filesystem::remove_all(dir_, ignored);
+  }
+
+  // Continues after an error, like the most careless client. Returns the first error.
+  std::string run(const std::string& sql) {
+    std::string error, statement;
+    for (const char c : sql + ";") {
+      statement += c;
+      if (c != ';' || sqlite3_complete(statement.c_str()) == 0) continue;
+      if (sqlite3_exec(db_, statement.c_str(), nullptr, nullptr, nullptr) != SQLITE_OK && error.empty())
+        error = sqlite3_errmsg(db_);
+      statement.clear();
+    }
+    return error;
+  }
+  void must(const std::string& sql) { EXPECT_EQ(run(sql), "") << sql; }
+
+  // Runs the write that undo() reverses.
+  std::string write(const std::string& sql) {
+    before_ = image();
+    std::string error = run(sql);
+    after_ = image();
+    return error;
+  }
+
+  Result<Report> undo(Options options = {}) {
+    options.before = save("before", before_);
+    options.after = save("after", after_);
+    options.present = save("present", image());
+    options.foreign_keys = true;
+    script.clear();
+    return reverse(options, [this](std::string_view piece) {
+      script += piece;
+      return Result<>();
+    });
+  }
+
+  // Values are separated by commas, and differ if their types or bytes do.
+  std::vector<std::string> rows(const std::string& sql) {
+    std::vector<std::string> all;
+    sqlite3_stmt* row = nullptr;
+    if (sqlite3_prepare_v2(db_, sql.c_str(), -1, &row, nullptr) != SQLITE_OK) return {sqlite3_errmsg(db_)};
+    while (sqlite3_step(row) == SQLITE_ROW) {
+      std::string& line = all.emplace_back();
+      for (int i = 0; i < sqlite3_column_count(row); ++i) line += (i == 0 ? "" : ",") + value(row, i);
+    }
+    if (sqlite3_finalize(row) != SQLITE_OK) all.emplace_back(sqlite3_errmsg(db_));
+    return all;
+  }
+
+  // The schema, the order of each table's triggers, and all rows but those of shadow tables.
+  enum class Rowids : std::uint8_t { Compared, Ignored };
+  std::string dump(Rowids rowids = Rowids::Compared) {
+    std::string text;
+    const auto add = [&](const std::string& sql) {
+      std::vector<std::string> lines = rows(sql);
+      std::ranges::sort(lines);
+      for (const std::string& line : lines) text += line + "\n";
+    };
+    add("SELECT rtrim(sql, char(10)), iif(type = 'trigger', row_number() OVER (PARTITION BY type, tbl_name ORDER BY "
+        "rowid), 0) FROM sqlite_schema WHERE name NOT GLOB 'sqlite_*'");
+    add("SELECT * FROM pragma_user_version, pragma_integrity_check");
+    const std::string rowid = rowids == Rowids::Compared ? "iif(wr, '', '_rowid_,')" : "''";
+    for (const std::string& query :
+         rows("SELECT format('SELECT %Q, %s * FROM \"%w\"', name, " + rowid + ", name) FROM pragma_table_list WHERE " +
+              "type IN ('table', 'virtual') AND name NOT GLOB 'sqlite_*schema' ORDER BY name"))
+      add(query.substr(1));
+    return text;
+  }
+
+  std::string script;  // of the last undo()
+
+ private:
+  static void sha256(sqlite3_context* context, int /*count*/, sqlite3_value** values) {
+    std::array<unsigned char, SHA256_DIGEST_LENGTH> hash{};
+    const unsigned char* const text = sqlite3_value_text(values[0]);
+    SHA256(text, static_cast<std::size_t>(sqlite3_value_bytes(values[0])), hash.data());
+    sqlite3_result_text(context, hex_of(std::string(hash.begin(), hash.end())).c_str(), -1, SQLITE_TRANSIENT);
+  }
+
+  static std::string value(sqlite3_stmt* row, int column) {
+    const int type = sqlite3_column_type(row, column);
+    if (type == SQLITE_NULL) return "NULL";
+    if (type == SQLITE_FLOAT)
+      return "r" + std::to_string(std::bit_cast<std::uint64_t>(sqlite3_column_double(row, column)));
+    const auto* const text = reinterpret_cast<const char*>(sqlite3_column_text(row, column));
+    const std::string bytes(text, static_cast<std::size_t>(sqlite3_column_bytes(row, column)));
+    return type == SQLITE_BLOB ? "x" + hex_of(bytes) : type == SQLITE_TEXT ? "'" + bytes : bytes;
+  }
+
+  std::string image() {
+    sqlite3_int64 size = 0;
+    unsigned char* const bytes = sqlite3_serialize(db_, "main", &size, 0);
+    std::string copy(reinterpret_cast<const char*>(bytes), static_cast<std::size_t>(size));
+    sqlite3_free(bytes);
+    return copy;
+  }
+
+  std::string save(const std::string& name, const std::string& bytes) const {
+    std::string path = dir_ + "/" + name;
+    std::filesystem::remove(path);
+    std::ofstream(path, std::ios::binary) << bytes;
+    return path;
+  }
+
+  std::string dir_ = testing::TempDir() + "undo-XXXXXX";
+  sqlite3* db_ = nullptr;
+  std::string before_, after_;
+};
+
+}  // namespace rq::undo

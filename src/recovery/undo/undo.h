@@ -1,0 +1,52 @@
+// Builds the SQL that reverses one write and keeps the later ones (docs/design/0035-undo.md).
+//
+// The input is three private SQLite files: the database before the write, after it, and at present. The first two give
+// the changes. The SQL is rehearsed on the third, and repeats its checks when it is applied.
+//
+// Threads: one at a time. The files are modified, and are of no further use afterward or after a crash.
+// Errors: Errc::Unsupported: the write cannot be reversed exactly, and the detail says why; Errc::BadRequest: an option
+// names an unknown table; those of sql::Connection and of the sink.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+#include "sql/connection.h"
+
+namespace rq::undo {
+
+struct Options {
+  std::string before, after, present;  // paths
+  std::string title;                   // one line, for the first comment of the script
+  std::vector<std::string> skip_tables;
+  bool skip_conflicts = false;                             // omit the rows in conflict instead of the whole script
+  bool foreign_keys = false, case_sensitive_like = false;  // the cluster's settings
+  const sql::Cancellation* cancellation = nullptr;
+};
+
+// What the write did to the rows of a table, and how many of them a later write prevents from being reversed.
+struct TableSummary {
+  std::string name;
+  std::int64_t inserted = 0, updated = 0, deleted = 0, conflicts = 0;
+};
+
+struct Conflict {
+  std::string table, row, reason;  // `row` is its key, such as "id=7"
+};
+
+struct Report {
+  std::vector<TableSummary> tables;
+  std::vector<std::string> other_changes;  // by the write, such as "dropped table orders"
+  std::vector<Conflict> conflicts;
+  std::vector<std::string> notes;
+  bool has_script = false;  // false: there are conflicts, or there is nothing to reverse
+};
+
+using Sink = std::function<Result<>(std::string_view)>;  // receives the script in pieces
+Result<Report> reverse(const Options& options, const Sink& sink);
+
+}  // namespace rq::undo

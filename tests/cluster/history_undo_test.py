@@ -1,0 +1,223 @@
+#!/usr/bin/env python3
+"""`history undo`, `history log` and the guide to point-in-time recovery, on a cluster from `rqlited init`."""
+
+import json
+import re
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from disaster_harness import block, follow, reinstall
+from harness import BINARY, Node, assert_equal_databases, run_tests, wait_for
+from secure_cluster import SecureCluster
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "docs"))
+import docs_test
+
+GUIDE = "point-in-time-recovery.md"
+SHOP = """
+CREATE TABLE orders(id INTEGER PRIMARY KEY AUTOINCREMENT, note, size AS (length(note)));
+CREATE TABLE items(order_id INT REFERENCES orders ON DELETE CASCADE, price REAL, v F32_BLOB(1));
+CREATE INDEX by_order ON items(order_id);
+CREATE INDEX by_vector ON items(libsql_vector_idx(v));
+CREATE VIRTUAL TABLE search USING fts5(note, content=orders, content_rowid=id);
+CREATE TRIGGER added AFTER INSERT ON orders BEGIN\r
+  INSERT INTO search(rowid, note) VALUES(new.id, new.note); -- a comment\r
+
+  INSERT INTO items VALUES(new.id, new.id / 7.0, vector32('[1]'));
+END;
+CREATE TRIGGER removed AFTER DELETE ON orders BEGIN
+  INSERT INTO search(search, rowid, note) VALUES('delete', old.id, old.note);
+END;
+INSERT INTO orders(note) VALUES('tea'), (CAST(x'ff0061' AS TEXT)), (char(13, 10, 46, 113, 65279, 65533, 133)), (x'00');
+"""
+
+
+def history(cluster, command, *flags, status=0):
+    cluster.shell("-e", ".sync --all")
+    return cluster.run(BINARY, "history", command, "-config", "cluster/history.json", *map(str, flags), status=status)
+
+
+def write(node, *statements, database="main"):
+    response = node.json("POST", f"/d/{database}/db/execute?raft_index", list(statements), timeout=120)
+    assert "error" not in json.dumps(response), response
+    return response["raft_index"]
+
+
+def open_shop(cluster):
+    node = cluster.start().leader()
+    write(node, SHOP)
+    cluster.shell("-e", ".sync")
+    return node
+
+
+def undo_file(cluster, index, *flags):
+    path = Path(cluster.base, f"undo-{index}.sql")
+    history(cluster, "undo", "-index", index, "-o", path, *flags)
+    return path
+
+
+def contents(node, database="main"):
+    """The lines of a dump, a search in place of the full-text index, and the exact bytes of the notes."""
+    status, text = node.request("GET", f"/d/{database}/db/backup?fmt=sql")
+    assert status == 200, text
+    queries = ["SELECT rowid FROM search('tea')", "SELECT hex(note) FROM orders"]
+    found = node.json("POST", f"/d/{database}/db/query", queries)
+    return sorted(line for line in re.split("\r?\n", text) if not line.startswith('INSERT INTO "search_')), found
+
+
+def ways_to_apply(cluster, path, *flags):
+    def shell(*arguments, stdin=""):
+        return lambda: cluster.shell(*flags, *arguments, stdin=stdin, status=None)
+
+    text = path.read_bytes().decode()
+    return [shell("-f", str(path)), shell(stdin=text), shell("-q", stdin=text), shell(stdin=f".read {path}\n")]
+
+
+def set_quota(node, pages):
+    node.json("PATCH", "/databases/shop", {"max_bytes": pages * 4096})
+    query = "/d/shop/db/query?q=PRAGMA+max_page_count"
+    wait_for(lambda: pages <= node.json("GET", query)["results"][0]["values"][0][0] < 2 * pages, "the quota")
+
+
+def test_the_procedures_of_the_guide():
+    with SecureCluster(history=False) as cluster:
+        cluster.start().archive.mkdir()
+        settings = json.loads(block(GUIDE, "Set up the archive", language="json"))
+        settings.update(type="file", sub={"dir": str(cluster.archive)})
+        Path(cluster.base, "history.json").write_text(json.dumps(settings))
+        follow(cluster, GUIDE, "Set up the archive")
+        cluster.install()
+        for node in cluster.nodes:
+            node.restart()
+
+        shown = list(docs_test.examples(docs_test.read(docs_test.RECOVERY_GUIDE)))
+        docs_test.run_examples(docs_test.RECOVERY_GUIDE, shown, cluster.leader(), cluster.base)
+
+        cluster.shell("-e", ".restore past.sqlite")
+        load = json.loads(history(cluster, "log", "-json", "-user", "admin").splitlines()[-1])
+        assert load["event"] == "load", load
+        assert f"rewind to before:{load['index']}" in history(cluster, "undo", "-index", load["index"], status=1)
+        cluster.shell("-e", f".rewind before:{load['index']}", "-e", ".sync")
+
+        flags = block(GUIDE, "Rehearse a rebuild").replace("cluster/", f"{cluster.directory}/").split()[1:-1]
+        drill = Node(cluster.base, "drill", flags)
+        try:
+            assert drill.start().wait_ready().rows("SELECT count(*) FROM orders") == [[4]]
+        finally:
+            drill.stop()
+        reinstall(cluster, "-history-restore", "latest")
+        assert cluster.start().leader().rows("SELECT count(*) FROM orders") == [[4]]
+
+
+def test_the_file_is_all_or_nothing_however_it_reaches_the_shell():
+    with SecureCluster() as cluster:
+        node = open_shop(cluster)
+        earlier, mistake = contents(node), "DELETE FROM orders; DROP TABLE items"
+        path = undo_file(cluster, write(node, mistake))
+        assert path.stat().st_mode & 0o777 == 0o600
+        for apply in ways_to_apply(cluster, path):
+            output = apply()
+            assert contents(node) == earlier, output
+            assert "nothing was undone" in apply()
+            assert contents(node) == earlier
+            write(node, mistake)
+        damaged, text = contents(node), path.read_text()
+        cluster.shell(stdin=text[: text.rindex("INSERT OR IGNORE")], status=None)
+        ends_transaction = "INSERT OR ROLLBACK INTO temp.rq_undo_checks VALUES(1);"  # as a full disk may
+        for statement in ("INSERT INTO temp.rq_undo_old_1", "SAVEPOINT"):
+            cluster.shell(stdin=text.replace(statement, ends_transaction + statement, 1), status=None)
+        cluster.shell("-e", "BEGIN", "-f", str(path), "-e", "COMMIT", status=1)
+        assert contents(node) == damaged
+        assert node.rows("PRAGMA foreign_keys") == [[1]]
+        assert_equal_databases(cluster)
+
+
+def test_a_changed_row_is_reported_and_kept():
+    with SecureCluster(1) as cluster:
+        node = open_shop(cluster)
+        index = write(node, "UPDATE items SET price = 0")
+        path = undo_file(cluster, index)
+        write(node, "UPDATE items SET price = -1 WHERE order_id = 3")
+        present, conflict = contents(node), "items (rowid=3): has been changed"
+        for apply in ways_to_apply(cluster, path):
+            output = apply()
+            assert conflict in output and "checks passed" not in output, output
+            assert contents(node) == present
+        assert "never replaced" in history(cluster, "undo", "-index", index, "-o", path, status=1)
+        path.unlink()
+        assert conflict in history(cluster, "undo", "-index", index, "-o", path, status=1)
+        assert not path.exists()
+        report = json.loads(history(cluster, "undo", "-index", index, "-skip-conflicts", "-json").splitlines()[0])
+        assert report["tables"] == [{"name": "items", "inserted": 0, "updated": 4, "deleted": 0, "conflicts": 1}]
+        cluster.shell("-f", str(undo_file(cluster, index, "-skip-conflicts")))
+        assert node.rows("SELECT price FROM items") == [[1 / 7], [2 / 7], [-1], [4 / 7]]
+        assert "nothing to undo" in history(
+            cluster, "undo", "-index", write(node, "DELETE FROM items WHERE 0"), status=1
+        )
+        assert "not restorable" in history(cluster, "undo", "-index", 10**6, status=1)
+        assert "at most 1" in history(cluster, "undo", "-index", index, "-request", 2, status=1)
+        assert not list(Path(cluster.base).glob("rqlited-history-*"))
+
+
+def test_a_large_undo_needs_the_right_database_and_enough_quota():
+    with SecureCluster(1) as cluster:
+        node = open_shop(cluster)
+        cluster.shell("-e", ".create shop")
+        numbers = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 10000)"
+        write(node, SHOP, f"{numbers} INSERT INTO orders(note) SELECT i FROM n", database="shop")
+        cluster.shell("-e", ".sync --all")
+        earlier = contents(node, "shop")
+        path = undo_file(cluster, write(node, "DROP TABLE items", database="shop"), "-database", "shop")
+        write(node, "DROP TABLE items")
+        assert "another database" in cluster.shell("-f", str(path), status=1)
+        write(node, "VACUUM", database="shop")
+        damaged = contents(node, "shop")
+        set_quota(node, pages=150)
+        for apply in ways_to_apply(cluster, path, "-D", "shop")[:2]:
+            assert "full" in apply()
+            assert contents(node, "shop") == damaged
+        set_quota(node, pages=10_000)
+        cluster.shell("-D", "shop", "-f", str(path))
+        assert contents(node, "shop") == earlier
+
+
+def test_one_request_of_a_shared_entry_is_undone():
+    with SecureCluster(1) as cluster, ThreadPoolExecutor(16) as pool:
+        node = open_shop(cluster)
+
+        def shared_entry():
+            """The results of at least three requests with the same index."""
+            body = ["INSERT INTO orders(note) VALUES(random())"]
+            done = list(pool.map(lambda _: node.json("POST", "/db/execute?raft_index", body), range(32)))
+            entries = ([one for one in done if one["raft_index"] == other["raft_index"]] for other in done)
+            return next((entry for entry in entries if len(entry) >= 3), None)
+
+        entry = wait_for(shared_entry, "a log entry with three requests", 120)
+        index, second = entry[0]["raft_index"], sorted(one["results"][0]["last_insert_id"] for one in entry)[1]
+        assert f"-- request 2 of {len(entry)}" in history(cluster, "log", "-from", index, "-to", index)
+        assert f"holds {len(entry)} requests" in history(cluster, "undo", "-index", index)
+        expected = node.rows(f"SELECT id FROM orders WHERE id <> {second}")
+        cluster.shell("-f", str(undo_file(cluster, index, "-request", 2)))
+        assert node.rows("SELECT id FROM orders") == node.rows("SELECT order_id FROM items ORDER BY 1") == expected
+
+
+def test_the_log_names_users_and_abridges_imports():
+    with SecureCluster(1) as cluster:
+        node = open_shop(cluster)
+        write(node.login("app"), "DELETE FROM items")
+        (line,) = history(cluster, "log", "-user", "app").splitlines()
+        assert "DELETE FROM items  -- by app" in line, line
+        assert json.loads(history(cluster, "log", "-user", "app", "-json"))["user"] == "app"
+        insert, rows = "INSERT INTO orders(note) VALUES", [f"('né{i}.')" for i in range(500)]
+        write(node, *(insert + row for row in rows))
+        write(node, ";".join(insert + row for row in rows))
+        write(node, insert + ",".join(rows))
+        brief = history(cluster, "log", "-match", "né321")
+        assert brief.count("né321.") == brief.count("abridged") == 3 and "né499" not in brief, brief
+        assert "né499" not in history(cluster, "log", "-match", "insert")
+        assert history(cluster, "log", "-match", "né321", "-full").count("né499") == 3
+
+
+if __name__ == "__main__":
+    run_tests("history_undo", globals())
