@@ -11,6 +11,7 @@
 #include "history/search.h"
 #include "history/test_entries.h"
 #include "history/verify.h"
+#include "history/write_states.h"
 #include "io/posix_disk.h"
 #include "replica/hold_entry.h"
 
@@ -161,6 +162,25 @@ class HistoryReplay : public ::testing::Test {
   fixture::VectorLog log_{2, [this](const raft::Entry& entry) { return apply(entry); }};
   std::optional<Writer> writer_;
 };
+
+TEST_F(HistoryReplay, RestoresAroundAWriteWhileTheArchiveGrows) {
+  take_base();
+  const Index before = insert(), index = insert();
+  archive();
+  for (const bool later_base : {false, true}) {
+    const Use first(*this);
+    if (later_base) take_base();
+    const Index present = insert();
+    archive();
+    const Use second(*this);
+    const Result<WriteStates> states = restore_around(first.context,
+                                                      {first.timeline, index, 0, second.timeline, present});
+    ASSERT_TRUE(states) << error_text(states);
+    EXPECT_EQ(dump_of(states->before), dumps_.at(before));
+    EXPECT_EQ(dump_of(states->after), dumps_.at(index));
+    EXPECT_EQ(dump_of(states->present), dumps_.at(present));
+  }
+}
 
 TEST_F(HistoryReplay, RestoresEveryIndex) {
   write("PRAGMA foreign_keys=ON");

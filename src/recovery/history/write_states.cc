@@ -29,7 +29,10 @@ Result<> restore_within(const ReplayContext& context, const WriteSelection& sele
 }
 
 Result<> restore_whole_entry(const ReplayContext& context, const WriteSelection& selection, WriteStates& states) {
-  RQ_TRY(auto replay, Replay::at(context, selection.timeline, Index{selection.index.value - 1}));
+  // One replay may continue to the present, so it needs the later view of a timeline that is still growing.
+  const bool same_timeline = selection.present_timeline.id == selection.timeline.id;
+  RQ_TRY(auto replay, Replay::at(context, same_timeline ? selection.present_timeline : selection.timeline,
+                                 Index{selection.index.value - 1}));
   RQ_CHECK(replay->copy(states.before));
   RQ_TRY(const Cursor::Entry* const entry, replay->step());
   states.mark = entry->mark;
@@ -37,8 +40,8 @@ Result<> restore_whole_entry(const ReplayContext& context, const WriteSelection&
   RQ_CHECK(check_has_write(selection, states.writes.size()));
   RQ_CHECK(replay->copy(states.after));
   const std::vector<BaseName> bases = bases_for(selection.present_timeline, selection.present_index);
-  if (selection.present_timeline.id == selection.timeline.id && selection.present_index >= selection.index &&
-      !bases.empty() && bases.front().mark.index <= selection.index) {
+  if (same_timeline && selection.present_index >= selection.index && !bases.empty() &&
+      bases.front().mark.index <= selection.index) {
     RQ_CHECK(replay->run_to(selection.present_index));
   } else {
     RQ_CHECK(warn_if_unproven(context, replay->prove()));

@@ -20,8 +20,8 @@ struct WriteStates {
 struct WriteSelection {
   const Timeline& timeline;
   Index index;
-  std::size_t request = 0;  // among the entry's writes, from 1; 0: all of them
-  const Timeline& present_timeline;
+  std::size_t request = 0;           // among the entry's writes, from 1; 0: all of them
+  const Timeline& present_timeline;  // read after `timeline`
   Index present_index;
 };
 

@@ -8,8 +8,8 @@ namespace {
 
 constexpr std::size_t kInsertBytes = 4096;
 
-constexpr std::string_view kCreateChecks =
-    R"(CREATE TABLE IF NOT EXISTS temp.rq_undo_checks(problem CONSTRAINT "nothing was undone" CHECK (problem IS NULL)))";
+constexpr std::string_view kCreateChecks = R"(CREATE TABLE IF NOT EXISTS temp.rq_undo_checks)"
+                                           R"((problem CONSTRAINT "nothing was undone" CHECK (problem IS NULL)))";
 
 constexpr std::string_view kPrologue = R"(-- $1
 -- Apply the whole file with `rqlite -f`. It is one transaction, and changes nothing if one of its checks fails.
