@@ -14,14 +14,14 @@ tests:
       - eval_time: 2m
         alertname: RqliteCritical
         exp_alerts:
-          - exp_labels: {job: rqlite, code: blocked, database: shop}
+          - exp_labels: {severity: critical, job: rqlite, code: blocked, database: shop}
             exp_annotations: {summary: "blocked: GET /findings or rqlited doctor has the cause and the remedy"}
       - {eval_time: 5m, alertname: RqliteWarning}
       - {eval_time: 8m, alertname: RqliteCritical}
       - eval_time: 11m
         alertname: RqliteWarning
         exp_alerts:
-          - exp_labels: {job: rqlite, code: certificate, node: n2}
+          - exp_labels: {severity: warning, job: rqlite, code: certificate, node: n2}
             exp_annotations: {summary: "certificate: GET /findings or rqlited doctor has the cause and the remedy"}
   - name: no automatic backups
     interval: 1m
@@ -43,7 +43,7 @@ tests:
       - eval_time: 4h
         alertname: RqliteBackupOld
         exp_alerts:
-          - exp_labels: {job: rqlite}
+          - exp_labels: {severity: critical, job: rqlite}
             exp_annotations: {summary: "the newest backup is 3h 0m 0s old: see /status?key=auto_backups"}
   - name: backups fail from the start
     interval: 1m
@@ -54,7 +54,7 @@ tests:
       - eval_time: 15m
         alertname: RqliteBackupNeverSucceeded
         exp_alerts:
-          - exp_labels: {job: rqlite}
+          - exp_labels: {severity: critical, job: rqlite}
             exp_annotations: {summary: "every backup since the nodes started has failed: see /status?key=auto_backups"}
   - name: one node resynchronizes between two scrapes, one stays quarantined, and a leader finds no majority
     interval: 1m
@@ -67,11 +67,11 @@ tests:
       - eval_time: 20m
         alertname: RqliteReplicaDiverged
         exp_alerts:
-          - exp_labels: {job: rqlite, instance: a}
+          - exp_labels: {severity: critical, job: rqlite, instance: a}
             exp_annotations: {summary: "a has detected replica divergence: see /db/proof"}
-          - exp_labels: {job: rqlite, instance: b}
+          - exp_labels: {severity: critical, job: rqlite, instance: b}
             exp_annotations: {summary: "b has detected replica divergence: see /db/proof"}
-          - exp_labels: {job: rqlite, instance: c}
+          - exp_labels: {severity: critical, job: rqlite, instance: c}
             exp_annotations: {summary: "c has detected replica divergence: see /db/proof"}
       - {eval_time: 90m, alertname: RqliteReplicaDiverged}
   - name: test restores stop succeeding
@@ -84,7 +84,7 @@ tests:
       - eval_time: 50h
         alertname: RqliteTestRestoreOld
         exp_alerts:
-          - exp_labels: {job: rqlite}
+          - exp_labels: {severity: warning, job: rqlite}
             exp_annotations: {summary: "the last successful test restore is 2d 1h 0m 0s old"}
   - name: a move is stuck, and requests fail
     interval: 1m
@@ -97,10 +97,10 @@ tests:
       - eval_time: 65m
         alertname: RqliteDatabaseMoveStuck
         exp_alerts:
-          - exp_labels: {job: rqlite, database: shop}
+          - exp_labels: {severity: warning, job: rqlite, database: shop}
             exp_annotations: {summary: "database shop has been moving for an hour: see /databases"}
       - eval_time: 15m
         alertname: RqliteDatabaseErrors
         exp_alerts:
-          - exp_labels: {job: rqlite, database: shop}
+          - exp_labels: {severity: warning, job: rqlite, database: shop}
             exp_annotations: {summary: "database shop is returning 5xx responses: run rqlited doctor"}

@@ -51,6 +51,8 @@ class IndexTest(unittest.TestCase):
         rules = (TOP / "examples/monitoring/alerts.yml").read_text(encoding="utf-8")
         page = (TOP / "docs/monitoring.md").read_text(encoding="utf-8")
         self.assertEqual(set(re.findall(r"`(Rqlite\w+)`", page)), set(re.findall(r"- alert: (\w+)", rules)))
+        severities = re.findall(r"- alert: (\w+).*?labels: {severity: (\w+)}", rules, re.DOTALL)
+        self.assertEqual(dict(severities), dict(re.findall(r"\| `(Rqlite\w+)` \| `(\w+)`", page)))
 
 
 if __name__ == "__main__":
