@@ -84,6 +84,21 @@ def test_a_bucket_with_object_lock_and_no_permission_to_delete():
         assert node.json("GET", "/debug/vars")["uploader"]["num_uploads_fail"] == 0, node.log()
 
 
+def test_only_https_needs_the_ca_certificates_of_the_system():
+    with archiving_cluster(1, kind="s3", start=False) as (cluster, archive, _):
+        node, server, nothing = cluster.nodes[0], archive.store.server, Path(cluster.base, "no-certificates")
+        nothing.mkdir()
+        bare = ["env", "-u", "AWS_CA_BUNDLE", f"SSL_CERT_FILE={os.devnull}", f"SSL_CERT_DIR={nothing}"]
+        flags = backup(cluster.base, server)
+        secure = Path(cluster.base, "https.json")
+        secure.write_text(Path(flags[1]).read_text().replace("http://", "https://"))
+        assert node.start(extra=["-auto-backup", str(secure)], prefix=bare).process.wait(PATIENCE) == 1
+        assert "install the package ca-certificates" in node.log(), node.log()
+        node.start(extra=flags, prefix=bare).wait_ready().execute(TABLE, megabytes(1))
+        assert sync(node)["error"] == ""
+        wait_for(lambda: saved(server, sql="SELECT count(*) FROM t") == [(1,)], "a backup", PATIENCE, 0.1)
+
+
 def test_other_buckets_get_no_checksums():
     def reject(request):
         if any(name.lower().startswith("x-amz-checksum") for name in request.headers):

@@ -49,6 +49,11 @@ impl From<Error> for Fail {
                 text => Fail::NotFound(text.unwrap_or_else(|| format!("there is no {path}"))),
             },
             Error::InvalidPath { source } => Fail::BadOptions(source.to_string()),
+            _ if explain(&error).contains("No CA certificates were loaded") => Fail::BadOptions(
+                "HTTPS needs CA certificates, and this system has none; install the package ca-certificates, or set \
+                 SSL_CERT_FILE"
+                    .to_string(),
+            ),
             // A rejected listing has no error variant of its own.
             _ if error.to_string().contains("non-2xx status code: 403") => Fail::Denied(explain(&error)),
             _ => Fail::Failed(explain(&error)),

@@ -1,6 +1,7 @@
 //! Credentials of Google's service accounts: a signed statement who one is, exchanged for a token at the address that
 //! the credentials name (`token_uri`).
 use crate::fail::Fail;
+use crate::progress::build_client;
 use async_trait::async_trait;
 use base64::prelude::{Engine, BASE64_URL_SAFE_NO_PAD};
 use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder, GoogleConfigKey};
@@ -55,10 +56,7 @@ pub fn with_credentials(builder: GoogleCloudStorageBuilder, path: &str) -> Resul
     let der = PrivatePkcs8KeyDer::from_pem_slice(file.private_key.as_bytes())
         .map_err(|error| bad(format!("private_key: {error}")))?;
     let key = RsaKeyPair::from_pkcs8(der.secret_pkcs8_der()).map_err(|error| bad(format!("private_key: {error}")))?;
-    let http = reqwest::Client::builder()
-        .connect_timeout(Duration::from_secs(10))
-        .timeout(Duration::from_secs(30))
-        .build()
+    let http = build_client(|http| http.connect_timeout(Duration::from_secs(10)).timeout(Duration::from_secs(30)))
         .map_err(|error| bad(error.to_string()))?;
     let account = Account { email: file.client_email, key, key_id: file.private_key_id, token_uri };
     Ok(builder.with_credentials(Arc::new(Exchange { account, http, held: Mutex::default() })))

@@ -8,7 +8,7 @@ use http_body_util::BodyExt;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
 };
-use object_store::ClientOptions;
+use object_store::{ClientConfigKey, ClientOptions};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,10 +53,24 @@ pub struct Connector {
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let small = ReqwestConnector::default().connect(options)?;
+        // Without any CA certificate of the system, reqwest builds no client, although plain HTTP needs none.
+        let small = ReqwestConnector::default().connect(options).or_else(|error| {
+            if options.get_config_value(&ClientConfigKey::AllowHttp).as_deref() != Some("true") {
+                return Err(error);
+            }
+            ReqwestConnector::default().connect(&options.clone().with_no_system_certificates(true))
+        })?;
         let Some(progress) = self.progress.clone() else { return Ok(small) };
         Ok(HttpClient::new(Client { small, large: OnceCell::new(), progress, authorities: self.authorities.clone() }))
     }
+}
+
+/// If the system has no CA certificates, the client trusts only those that `configure` adds.
+pub fn build_client(
+    configure: impl Fn(reqwest::ClientBuilder) -> reqwest::ClientBuilder,
+) -> reqwest::Result<reqwest::Client> {
+    let builder = || configure(reqwest::Client::builder());
+    builder().build().or_else(|_| builder().tls_certs_only([]).build())
 }
 
 #[derive(Debug)]
@@ -69,13 +83,14 @@ struct Client {
 
 impl Client {
     async fn build(&self) -> reqwest::Result<reqwest::Client> {
-        reqwest::Client::builder()
-            .http1_only()
-            .redirect(reqwest::redirect::Policy::none())
-            .connect_timeout(CONNECT_TIMEOUT)
-            .user_agent(USER_AGENT)
-            .tls_certs_merge(self.authorities.clone())
-            .build()
+        build_client(|builder| {
+            builder
+                .http1_only()
+                .redirect(reqwest::redirect::Policy::none())
+                .connect_timeout(CONNECT_TIMEOUT)
+                .user_agent(USER_AGENT)
+                .tls_certs_merge(self.authorities.clone())
+        })
     }
 
     async fn send_large(&self, request: HttpRequest) -> reqwest::Result<HttpResponse> {
