@@ -190,7 +190,7 @@ def test_google_cloud_storage():
             first.args = ["-auto-backup", config(c.base, "b", type="gcs", interval="100ms", no_compress=True, sub=sub)]
             first.start().wait_ready().execute(TABLE, "INSERT INTO t(v) VALUES(5)")
             wait_for(lambda: saved(store, "db.sqlite") == [(1, 5)], "a backup")
-            assert len(store.tokens) == 1
+            assert len(store.tokens) in (1, 2)  # the search for an earlier cluster has its own client
             assert "rqlite-auto-backup-id" in store.metadata("db.sqlite")
             assert first.status("auto_backups")["upload_destination"] == "gs://backups/db.sqlite"
             second.start(extra=restore(c.base, "gcs", sub)).wait_ready()

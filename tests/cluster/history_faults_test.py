@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness import BINARY, LONG, SHORT_TIMEOUTS, Node, only_if, run_tests, wait_for
+from health_harness import wait_finding
 from history_harness import (
     TABLE,
     archiving_cluster,
@@ -142,6 +143,9 @@ def test_an_outage_beyond_the_backlog_begins_a_new_timeline():
         assert "nearest" in archive.restore_error(lost)
         archive.check(model, before)
         archive.check_latest(model)
+        gap = wait_finding(node, "history_gap", severity="warning")
+        node.stop()
+        assert wait_finding(node.start(), "history_gap") == gap
 
 
 def test_a_store_without_create_if_absent_gets_nothing():

@@ -31,6 +31,8 @@ WRITE = "CREATE TABLE IF NOT EXISTS visited(v)"
 # By the path under which it is registered: the requests for a route, as (method, rest of the target, body).
 REQUESTS = {
     "/": [("GET", "", None)],
+    "/access": [("GET", "", None)],
+    "/access/": [("PUT", "users/u", {"perms": "all"})],
     "/activity": [("GET", "", None)],
     "/activity/cancel": [("POST", "", {"id": "1"}), ("POST", "", {"id": "n1/1@1"})],
     "/activity/top": [("GET", "", None)],
@@ -42,7 +44,7 @@ REQUESTS = {
     "/console/api/logout": [("POST", "", {})],
     **{
         "/console/api/" + page: [("GET", "", None)]
-        for page in ("events", "history", "live", "me", "settings", "statements", "support")
+        for page in ("events", "history", "live", "me", "safety", "settings", "statements", "support")
     },
     "/console/plain": [("GET", "", None)],
     "/databases": [("GET", "", None)],
@@ -67,6 +69,7 @@ REQUESTS = {
     "/licenses": [("GET", "", None)],
     "/findings": [("GET", "", None), ("GET", "?all&pretty", None)],
     "/metrics": [("GET", "", None)],
+    "/rebuild": [("POST", "?empty", None)],
     "/nodes": [("GET", "?nonvoters", None)],
     "/readyz": [("GET", "", None), ("GET", "?sync&timeout=1s", None), ("GET", "?stop", None)],
     "/reap": [("POST", "", None)],

@@ -1,4 +1,4 @@
-// .history and .rewind (docs/point-in-time-recovery.md).
+// .history and .rewind (docs/point-in-time-recovery.md), and .rebuild (docs/recovery.md).
 #include <unistd.h>
 
 #include <algorithm>
@@ -79,6 +79,22 @@ void Session::run_history(const std::string& argument) {
   if (response->status != 200 || !history.has("ranges"))
     return report_history_error(*response, "the backup permission");
   put(settings_.render.mode == Mode::Json ? std::string(trimmed(response->body)) + "\n" : history_text(history));
+}
+
+void Session::run_rebuild(const std::string& argument) {
+  std::string_view text = trimmed(argument);
+  if (text.ends_with(';')) text.remove_suffix(1);
+  const Result<std::string> target = rebuild_target(argument_words(text));
+  if (!target) return error(target.error());
+  const Result<web::Response> response = client_.send_once({.method = "POST", .target = *target});
+  schema_read_ = {};
+  if (!response) return error(response.error().text() + "; it is safe to repeat .rebuild", 2);
+  const Json body = body_of(*response);
+  if (response->status == 404 && !body.has("error"))
+    return error(".rebuild requires the database main, and a node of a release that has this command", 2);
+  if (response->status != 200 || !body.has("rebuilt")) return report_history_error(*response, "the all permission");
+  print(rebuild_text(body));
+  for (const Json& warning : body["warnings"].elements()) note(warning.text());
 }
 
 void Session::run_rewind(const std::string& argument) {

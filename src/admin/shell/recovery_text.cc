@@ -82,6 +82,38 @@ std::string Rewind::target() const {
   return target;
 }
 
+Result<std::string> rebuild_target(const std::vector<std::string>& words) {
+  constexpr const char* kChoices = "use .rebuild latest or another point, .rebuild --backup NAME, or .rebuild --empty";
+  std::string point, query;
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    const std::string& word = words[i];
+    const std::string option = word.substr(0, word.find('='));
+    if (word == "--empty" || word == "--unproven") {
+      query += "&" + word.substr(2);
+    } else if (option == "--timeline" || option == "--backup") {
+      std::string value = word.substr(std::min(word.size(), option.size() + 1));
+      if (word == option && ++i < words.size()) value = words[i];
+      if (value.empty() || value.starts_with("--")) return fail(Errc::BadRequest, option + " requires a value");
+      query += "&" + option.substr(2) + "=" + query_escaped(value);
+    } else if (word.starts_with("--")) {
+      return fail(Errc::BadRequest, "unknown option '" + word + "'; " + kChoices);
+    } else {
+      point += (point.empty() ? "" : " ") + word;
+    }
+  }
+  if (!point.empty()) query += "&at=" + query_escaped(point);
+  if (query.empty()) return fail(Errc::BadRequest, kChoices);
+  return "rebuild?" + query.substr(1);
+}
+
+std::string rebuild_text(const Json& response) {
+  std::string text = "Rebuilt the cluster with " + response["rebuilt"].text() + ".\n", names;
+  if (response["users"].truth()) text += "Restored the newest users.\n";
+  for (const Json& name : response["databases"].elements()) names += (names.empty() ? "" : ", ") + name.text();
+  if (!names.empty()) text += "These databases are being restored, and .ready succeeds after that: " + names + "\n";
+  return text;
+}
+
 std::string point_text(const Json& point) {
   if (!point.has("index")) return "none";
   return "index " + point["index"].text() + " (" + point["time"].text() + ")";

@@ -22,6 +22,10 @@ struct Rewind {
 };
 
 // "index 8811 (2026-03-01T14:05:00Z)"
+// The request for the arguments of .rebuild. The server checks their combination.
+Result<std::string> rebuild_target(const std::vector<std::string>& words);
+std::string rebuild_text(const Json& response);
+
 std::string point_text(const Json& point);
 // One line without a line feed, for the field `restore` of GET /db/history.
 std::string restore_progress_text(const Json& restore);

@@ -97,7 +97,6 @@ class Session {
 
   std::vector<std::string> command_names() const;
   std::vector<std::string> choices(std::string_view before);  // as in CompletionSources
-  bool is_secret(std::string_view input) const;               // it must not be saved in the history
   const Schema& schema();  // for completion; cached for some seconds
 
  private:
@@ -207,6 +206,7 @@ class Session {
   // recovery_commands.cc
   void report_history_error(const web::Response& response, std::string_view permissions);
   void run_history(const std::string& argument);
+  void run_rebuild(const std::string& argument);
   void run_rewind(const std::string& argument);
   void rewind_to(const std::string& target, const std::string& index);
   // database_commands.cc
@@ -279,7 +279,6 @@ class Session {
   bool skipping_ = false;      // Transaction::Lost
   bool failed_ = false;        // an error was reported since roll_back_after_error()
   SettingScope setting_scope_;
-  std::vector<std::string> shown_secrets_;
 };
 
 // "FILE --encoding NAME"; the name of the file may hold blanks.

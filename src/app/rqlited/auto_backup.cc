@@ -44,7 +44,7 @@ class ThisDatabase final : public archive::Database {
             .cluster = restore::cluster_label(store_.raft_view().record),
             .settings = restore::settings_label(store_.settings()),
             .database = id_.value,
-            .even_if_empty = !id_ && restore::has_own_databases(*databases_.snapshot()->catalog)};
+            .even_if_empty = !id_ && restore::has_more_than_main(databases_, node_)};
   }
   Result<std::unique_ptr<backup::Source>> open(bool vacuum) override {
     backup::Database database{
@@ -109,7 +109,8 @@ class AutoBackup final : public Part {
     if (!opened) return failed(opened.error().text());
     catalog_.emplace(restore::CatalogArchiver::Options{"uploader", restore::cluster_label,
                                                        archive::file_name_of(target), retention_of(*config)},
-                     archive::open_catalog_files(target, archive::Use::Write), *node_, store, *databases_);
+                     archive::open_catalog_files(target, archive::Use::Write),
+                     archive::UsersFiles(target, archive::Use::Write), *node_, store, *databases_);
     begin(*config, archive::open_main_backups(target), store);
     return {};
   }

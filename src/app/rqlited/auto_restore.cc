@@ -12,45 +12,16 @@
 #include "base/log.h"
 #include "base/log_event.h"
 #include "hosting/databases.h"
+#include "restore/archived_users.h"
 #include "restore/backup_plan.h"
+#include "restore/downloads.h"
 #include "restore/first_load.h"
 #include "restore/procedure.h"
-#include "restore/saved_settings.h"
 
 namespace rq::app {
 namespace {
 
 constexpr std::size_t kConfigBytesMax = 1u << 20;
-constexpr const char* kImage = "image";
-
-std::string folder(const store::Store& store) { return store.data_dir() + "/restore"; }
-
-// Also of what a process left that was killed.
-Result<> clean(store::Store& store) {
-  const Result<std::vector<std::string>> names = store.disk().list(folder(store));
-  if (!names) return {};
-  for (const std::string& name : *names) RQ_CHECK(store.disk().remove(folder(store) + "/" + name));
-  return store.disk().remove_dir(folder(store));
-}
-
-restore::Image image_of(const archive::Download& download, const store::Store& store) {
-  restore::SavedSettings settings = restore::parse_settings_label(download.settings);
-  for (const std::string& item : settings.unknown)
-    log::warn(log::Event::Restore, "rqlited",
-              "auto-restore: skipping a saved setting that this version does not support: " + item);
-  restore::Image out{.path = folder(store) + "/" + kImage,
-                     .pragmas = std::move(settings.pragmas),
-                     .description = friendly_size(download.image.bytes) + " from " + download.file.name};
-  out.image.set_size(download.image.bytes);
-  out.image.set_digest(download.image.digest);
-  return out;
-}
-
-// Each attempt needs a name of its own.
-restore::Image named(restore::Image image) {
-  image.image.set_name("load-restore-" + hex_text(SystemRng().next()));
-  return image;
-}
 
 class AutoRestore final : public Part {
  public:
@@ -73,7 +44,7 @@ class AutoRestore final : public Part {
   }
 
   Result<> before_cluster(store::Store& store) override {
-    RQ_CHECK(clean(store));
+    RQ_CHECK(restore::clean_downloads(store));
     if (info_->is_main()) return begin_main(store);
     if (store.is_untouched()) begin_named(store);
     return {};
@@ -96,7 +67,8 @@ class AutoRestore final : public Part {
  private:
   void begin(store::Store& store, restore::Source source, restore::Policy policy) {
     source.clean = [&store] {
-      if (const Result<> cleaned = clean(store); !cleaned) log::warn("rqlited", cleaned.error().text());
+      if (const Result<> cleaned = restore::clean_downloads(store); !cleaned)
+        log::warn("rqlited", cleaned.error().text());
     };
     procedure_.emplace(restore::Procedure::Context{*node_, store, *databases_, *queue_, stopping_, info_->is_main()},
                        std::move(source), std::move(policy));
@@ -110,11 +82,12 @@ class AutoRestore final : public Part {
       place_ = archive::open_database_backups(config->target, info_->name, archive::Use::Read);
     const auto build = [this, config, &store]() -> Result<restore::Image> {
       if (!config) return fail(config.error());
-      RQ_CHECK(store.disk().make_dirs(folder(store)));
+      const std::string dir = restore::downloads_directory(store);
+      RQ_CHECK(store.disk().make_dirs(dir));
       RQ_TRY(const archive::Download download,
-             restore::download_database({*config, info_->name, info_->restore_from, folder(store), kImage}, *place_,
-                                        store.disk(), *clock_, *metrics_));
-      return named(image_of(download, store));
+             restore::download_database({*config, info_->name, info_->restore_from, dir, restore::kDownloadName},
+                                        *place_, store.disk(), *clock_, *metrics_));
+      return restore::image_of(download, store);
     };
     begin(store, {.build = build}, restore::Policy::of_named_database());
   }
@@ -148,20 +121,22 @@ class AutoRestore final : public Part {
       std::string why = failed(download.error().text());
       if (!config->continue_on_failure) return fail(Errc::BadRequest, std::move(why));
       log::error("rqlited", why + ", continuing with node startup anyway");
-      return clean(store);
+      return restore::clean_downloads(store);
     }
     if (!*download) {
       log::warn(log::Event::Restore, "rqlited",
                 "auto-restore: there is no backup at " + config->target.shown(config->target.name) +
                     " yet, starting without one");
       metrics_->counter("store", "num_auto_restores_skipped").add();
-      return clean(store);
+      return restore::clean_downloads(store);
     }
-    const auto build = [this, downloaded = image_of(**download, store)] {
-      restore::Image image = named(downloaded);
+    const auto build = [this, downloaded = restore::image_of(**download, store)] {
+      restore::Image image = downloaded;
+      image.image.set_name(restore::download_load_name());
       // A cluster that has dropped all its databases and never wrote to `main` only looks new.
       if (plan_.cluster == restore::cluster_label(node_->record())) plan_.databases.clear();
       image.databases = plan_.databases;
+      if (users_ && users_->name.cluster != restore::cluster_label(node_->record())) image.users = users_;
       return image;
     };
     begin(store, {.build = build, .prepared = true, .slow = !plan_.databases.empty()},
@@ -171,11 +146,13 @@ class AutoRestore final : public Part {
 
   Result<std::optional<archive::Download>> fetch(const archive::RestoreConfig& config, store::Store& store) {
     RQ_TRY(const std::unique_ptr<archive::Storage> place, archive::open_backups(config.target, archive::Use::Read));
-    RQ_CHECK(store.disk().make_dirs(folder(store)));
+    RQ_CHECK(store.disk().make_dirs(restore::downloads_directory(store)));
     RQ_TRY(std::optional<archive::Download> download,
-           archive::Downloader(config, *place, store.disk(), *clock_, *metrics_).run(folder(store), kImage));
+           archive::Downloader(config, *place, store.disk(), *clock_, *metrics_)
+               .run(restore::downloads_directory(store), restore::kDownloadName));
     if (!download) return download;
     RQ_TRY(plan_, restore::plan_backup_restore(config, *place, download->file));
+    RQ_TRY(users_, restore::users_of_backup(config.target, *place, download->file));
     return download;
   }
 
@@ -207,7 +184,8 @@ class AutoRestore final : public Part {
   Metrics* metrics_ = nullptr;
   hosting::Databases* databases_ = nullptr;
   std::shared_ptr<restore::RestoreQueue> queue_ = std::make_shared<restore::RestoreQueue>();
-  restore::BackupPlan plan_;               // only in `main`
+  restore::BackupPlan plan_;  // these two only in `main`
+  std::optional<archive::UsersFile> users_;
   std::unique_ptr<archive::Storage> place_;  // only in the others
   std::atomic<bool> stopping_{false};
   std::optional<restore::Procedure> procedure_;

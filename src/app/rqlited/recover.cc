@@ -5,6 +5,7 @@
 
 #include "app/rqlited/commands.h"
 #include "app/rqlited/parts.h"
+#include "auth/access.h"
 #include "base/go_text.h"
 #include "config/flags.h"
 #include "database/attached_catalog.h"
@@ -44,6 +45,17 @@ Exit status: 0 on success, 1 on failure, 2 for a usage error.
 Flags:
 )";
 
+// Later changes, such as the removal of a user, are lost if this node is the only survivor.
+void show_users(const replica::Attachment& stored) {
+  if (stored.version == 0) return;
+  const Result<auth::Access> access = auth::decode_access(*stored.value);
+  const std::string state =
+      access ? "last changed at " + rfc3339_text(WallTime(std::chrono::milliseconds(access->changed_ms))) +
+                   "; after a recovery, repeat any later change"
+             : "unreadable: " + access.error().text();
+  std::printf("users         version %llu, %s\n", static_cast<unsigned long long>(stored.version), state.c_str());
+}
+
 Result<> show(io::Disk& disk, const std::string& dir, const store::NodeFile& node) {
   RQ_TRY(const store::LogPosition position, store::look_at_log(disk, dir));
   std::printf("node id       %s\n", node.node_id.c_str());
@@ -64,6 +76,7 @@ Result<> show(io::Disk& disk, const std::string& dir, const store::NodeFile& nod
   for (const replica::Member& member : position.record.members.all())
     std::printf("member        %s at %s, %s\n", member.node_id.c_str(), member.raft_addr.c_str(),
                 position.conf.is_voter(member.raft_id) ? "voter" : "non-voter");
+  show_users(position.record.access);
   if (const auto note = executor::AttemptNote::open(disk, dir + "/apply.attempt", position.applied);
       note && note->poison())
     std::printf(

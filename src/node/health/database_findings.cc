@@ -7,6 +7,7 @@
 #include "base/database_name.h"
 #include "base/go_text.h"
 #include "base/strings.h"
+#include "health/backup_findings.h"
 #include "health/distance.h"
 
 namespace rq::health {
@@ -33,6 +34,7 @@ class DatabaseCheck {
     check_blocking_write();
     if (!check_state()) return;
     check_quorum();
+    check_intended_voters();
     check_distance();
     check_move();
     check_quota();
@@ -40,7 +42,9 @@ class DatabaseCheck {
       add(Level::Bad, "diverged", "writes fail: " + group_.leading->divergence(),
           R"(see "Resolve replica divergence" in docs/recovery.md)");
     if (group_.leading != nullptr) check_jobs(*group_.leading);
-    if (is_main_) compare_archives();
+    if (!is_main_) return;
+    compare_archives();
+    check_backups(out_, cluster_, group_);
   }
 
  private:
@@ -152,6 +156,21 @@ class DatabaseCheck {
           "use an odd number of voters");
   }
 
+  void check_intended_voters() {
+    std::int64_t intended = database_.moving() ? 0 : database_.replicas();
+    for (const Member& member : cluster_.members)
+      if (is_main_ && member.status) intended = std::max(intended, member.status->intended_voters());
+    if (group_.voters.empty() || std::ssize(group_.voters) >= intended) return;
+    const std::string count = std::to_string(group_.voters.size()) + " of the " + std::to_string(intended);
+    if (is_main_)
+      add(Level::Warning, "few_voters", "the cluster has only " + count + " voters of its bootstrap-expect",
+          "install the missing nodes with empty data directories; if the smaller cluster is intended, lower "
+          "bootstrap-expect on all nodes and restart them");
+    else
+      add(Level::Warning, "few_voters", "it has only " + count + " voters of its replicas option",
+          "add nodes, or lower replicas with `PATCH /databases/" + name_ + "`");
+  }
+
   void check_move() {
     if (!database_.moving()) return;
     const Names wanted(database_.nodes().begin(), database_.nodes().end());
@@ -221,7 +240,12 @@ class DatabaseCheck {
       add_history(Level::Warning, "history_damaged", "some past states are not restorable: " + archive.damage(),
                   "make sure that no lifecycle rule or person deletes files of the archive; `rqlited history list` "
                   "shows the remaining ranges");
-    if (!archive.contested_timeline().empty())
+    if (!archive.gap().empty())
+      add_history(Level::Warning, "history_gap", "the states " + archive.gap() + " are not restorable",
+                  "later states are, and include those writes; to prevent another gap, check the speed of the storage "
+                  "and why the leader changed, and raise -history-backlog");
+    // Otherwise the timeline with the data is not this cluster's.
+    if (!archive.contested_timeline().empty() && !has_abandoned_timeline(cluster_))
       add_history(Level::Warning, "history_contested",
                   "a restore must name this cluster's timeline, " + archive.contested_timeline() +
                       ", because the archive has one that is unreadable or from another cluster",

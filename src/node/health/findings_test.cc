@@ -40,6 +40,29 @@ TEST(Findings, AHealthyClusterHasNone) {
           {"", [](TestCluster& test) { test.copy(3).mutable_cdc()->set_error("from when it was the leader"); }}});
 }
 
+TEST(Findings, CompareTheClusterWithWhatWasIntended) {
+  const auto main_of = [](TestCluster& test, std::size_t node) {
+    return test.node(node).mutable_databases(0)->mutable_copy();
+  };
+  const auto backed_up_on = [&](std::size_t nodes) {
+    return [&, nodes](TestCluster& test) {
+      test.node(2).set_production(true);
+      for (std::size_t node = 1; node <= nodes; ++node) main_of(test, node)->mutable_backup();
+    };
+  };
+  expect({{"", [](TestCluster& test) { test.node(3).set_intended_voters(3); }},
+          {"warning few_voters main", [](TestCluster& test) { test.node(3).set_intended_voters(5); }},
+          {"warning few_voters shop", [](TestCluster& test) { test.shop(1).set_replicas(5); }},
+          {"warning no_backups", backed_up_on(0)},
+          {"warning no_backups", backed_up_on(2)},
+          {"", backed_up_on(3)},
+          {"critical not_restored", [&](TestCluster& test) { main_of(test, 2)->mutable_earlier(); }},
+          {"critical awaits_rebuild", [&](TestCluster& test) { main_of(test, 2)->mutable_earlier()->set_waits(true); }},
+          {"", [&](TestCluster& test) { main_of(test, 3)->mutable_earlier()->set_waits(true); }},  // it is joining
+          {"critical awaits_rebuild n3",
+           [&](TestCluster& test) { main_of(test, 3)->mutable_earlier()->set_error("denied"); }}});
+}
+
 TEST(Findings, OfNodes) {
   const auto expires_in = [](std::int64_t days) {
     return [days](TestCluster& test) { test.node(3).add_certificates()->set_not_after_unix((1000 + days) * 86400); };

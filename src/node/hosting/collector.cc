@@ -121,6 +121,7 @@ void add_entry(health::Database& out, const catalog::Entry& entry, const catalog
   out.set_id(hex_text(entry.id.value));
   out.set_state(std::string(name_of(entry.state)));
   out.set_max_bytes(as_signed(entry.max_bytes));
+  out.set_replicas(entry.replicas);
   catalog::Nodes nodes = entry.voters;
   nodes.insert(entry.learners.begin(), entry.learners.end());
   put(out.mutable_nodes(), nodes);
@@ -188,6 +189,8 @@ health::Node Collector::read(const Scope& scope) {
     out.set_unready(obstacle->reason);
   read_disk(*out.mutable_disk());
   out.set_avoids_leading(process_.options.raft_avoid_leader);
+  out.set_intended_voters(process_.options.bootstrap_expect);
+  out.set_production(process_.options.production);
   const Descriptors files = descriptors();
   out.set_descriptors(as_signed(files.open));
   out.set_descriptors_max(as_signed(files.limit));
@@ -207,13 +210,13 @@ void Collector::read_disk(pb::health::Disk& out) const {
 }
 
 std::shared_ptr<const pb::health::Access> Collector::users() {
-  const std::optional<auth::Caller> now = users_ != nullptr ? std::optional(users_->anybody()) : std::nullopt;
+  const std::shared_ptr<const auth::CredentialStore> now = users_ != nullptr ? users_->file() : nullptr;
   const std::lock_guard lock(mutex_);
-  if (access_ && (!now || now->knows_the_same_users(*listed_users_))) return access_;
+  if (access_ && now == listed_users_) return access_;
   pb::health::Access access;
   access.set_admits_strangers(true);
   listed_users_ = now;
-  return access_ = std::make_shared<const pb::health::Access>(now ? access_of(now->users()) : access);
+  return access_ = std::make_shared<const pb::health::Access>(now ? access_of(*now) : access);
 }
 
 void Collector::read_databases(health::Node& out, const Scope& scope) const {

@@ -20,8 +20,9 @@ constexpr auto kTransferAgain = std::chrono::seconds(5);
 constexpr auto kMicrosecond = std::chrono::microseconds(1);
 constexpr int kPassesBeforeLog = 5;
 // The causes of the other findings have log lines of their own.
-constexpr std::array<std::string_view, 8> kLoggedCodes = {"removed",     "disk_full",   "disk_low",     "disk_slow",
-                                                          "descriptors", "certificate", "users_differ", "auth_differs"};
+constexpr auto kLoggedCodes = std::to_array<std::string_view>(
+    {"removed", "disk_full", "disk_low", "disk_slow", "descriptors", "certificate", "users_differ", "auth_differs",
+     "awaits_rebuild", "not_restored", "few_voters", "no_backups"});
 
 }  // namespace
 

@@ -28,4 +28,27 @@ Result<FoundBackups> search_backups(Storage& place, const std::string& name, con
   return found;
 }
 
+Result<std::optional<StoredFile>> backup_before_cluster(Storage& place, const std::string& name,
+                                                        const std::string& cluster) {
+  RQ_TRY(std::vector<StoredFile> files, stamped_files(place, name));
+  RQ_TRY(const std::optional<StoredFile> plain, place.find(name));
+  if (plain) files.insert(files.begin(), *plain);
+  // A binary search, because reading a label takes a request. The newest file is the first.
+  std::optional<StoredFile> found;
+  for (std::size_t low = 0, high = files.size(); low < high;) {
+    const std::size_t middle = low + (high - low) / 2;
+    RQ_TRY(std::optional<StoredFile> file, place.find(files[middle].name));
+    if (file && label(*file, kLabelCluster) != cluster) {
+      found = std::move(file);
+      high = middle;
+    } else {
+      low = middle + 1;
+    }
+  }
+  if (!found) return found;
+  RQ_TRY(const std::optional<StoredFile> conflict,
+         place.find(conflict_name(name, cluster, label(*found, kLabelCluster))));
+  return conflict ? std::nullopt : found;
+}
+
 }  // namespace rq::archive

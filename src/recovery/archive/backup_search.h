@@ -22,6 +22,10 @@ struct FoundBackups {
 };
 Result<FoundBackups> search_backups(Storage& place, const std::string& name, const BackupSearch& search);
 
+// The last backup that another cluster made before the first one with this cluster label. Not one of a drill.
+Result<std::optional<StoredFile>> backup_before_cluster(Storage& place, const std::string& name,
+                                                        const std::string& cluster);
+
 // By its label, or else by its name; 0 if neither has a time.
 std::int64_t made_ms(const StoredFile& file, const std::string& name);
 

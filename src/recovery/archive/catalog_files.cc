@@ -20,7 +20,7 @@
 namespace rq::archive {
 namespace {
 
-constexpr std::string_view kCatalogPrefix = "catalog.", kCatalogSuffix = ".json";  // no database has a dot in its name
+constexpr std::string_view kCatalogSuffix = ".json";
 constexpr std::uint64_t kCatalogFormat = 1;
 constexpr std::size_t kCatalogBytesMax = 64U << 20, kCatalogsKept = 100;
 constexpr auto kCatalogTimeout = std::chrono::minutes(1);
@@ -250,17 +250,17 @@ Result<CatalogFile> decode_catalog_file(std::string_view json, const std::string
   return fail(Errc::Corrupt, name + " is corrupt; remove it to use the previous list of databases");
 }
 
-std::string CatalogName::text() const {
-  return std::string(kCatalogPrefix) + hex_text(cluster) + "-" + std::to_string(recoveries) + "-" +
-         std::to_string(version) + "-" + std::to_string(time_ms) + std::string(kCatalogSuffix);
+std::string CatalogName::text(std::string_view prefix) const {
+  return std::string(prefix) + hex_text(cluster) + "-" + std::to_string(recoveries) + "-" + std::to_string(version) +
+         "-" + std::to_string(time_ms) + std::string(kCatalogSuffix);
 }
 
-std::optional<CatalogName> CatalogName::parse(std::string_view text) {
-  std::string_view rest = text.substr(std::min(text.size(), kCatalogPrefix.size()));
+std::optional<CatalogName> CatalogName::parse(std::string_view text, std::string_view prefix) {
+  std::string_view rest = text.substr(std::min(text.size(), prefix.size()));
   CatalogName name;
   const bool parsed = take_number(rest, name.cluster, 16) && take_number(rest, name.recoveries, 10) &&
                       take_number(rest, name.version, 10) && take_number(rest, name.time_ms, 10);
-  return parsed && name.text() == text ? std::optional(name) : std::nullopt;
+  return parsed && name.text(prefix) == text ? std::optional(name) : std::nullopt;
 }
 
 std::unique_ptr<CatalogFiles> open_catalog_files(const Target& backups, Use use) {

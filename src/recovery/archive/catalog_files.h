@@ -25,6 +25,8 @@ namespace rq::archive {
 
 inline constexpr std::int64_t kLatest = std::numeric_limits<std::int64_t>::max();  // as a time in milliseconds
 
+inline constexpr std::string_view kCatalogPrefix = "catalog.";  // no database has a dot in its name
+
 struct ListedDatabase {
   std::string name;
   std::uint64_t id = 0;
@@ -54,8 +56,8 @@ struct CatalogName {
   std::uint64_t version = 0;
   std::int64_t time_ms = 0;  // when the leader saw the change
 
-  [[nodiscard]] std::string text() const;
-  static std::optional<CatalogName> parse(std::string_view text);
+  [[nodiscard]] std::string text(std::string_view prefix = kCatalogPrefix) const;
+  static std::optional<CatalogName> parse(std::string_view text, std::string_view prefix = kCatalogPrefix);
   auto operator<=>(const CatalogName&) const = default;
 };
 

@@ -138,8 +138,8 @@ Result<std::unique_ptr<Storage>> open_backups(const Target& main, Use use) {
   return open_backups_at(main, main, use, use == Use::Write ? Volume::IfMissing::Create : Volume::IfMissing::Fail);
 }
 
-std::unique_ptr<Storage> open_main_backups(const Target& main) {
-  return std::make_unique<OnDemand>("", [main] { return open_backups(main, Use::Write); });
+std::unique_ptr<Storage> open_main_backups(const Target& main, Use use) {
+  return std::make_unique<OnDemand>("", [main, use] { return open_backups(main, use); });
 }
 
 std::unique_ptr<Storage> open_database_backups(const Target& main, std::string_view database, Use use) {

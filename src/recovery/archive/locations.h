@@ -23,7 +23,7 @@ Target database_target(Target main, std::string_view database);
 
 // The backups of `main`. Only Use::Write creates a missing directory. No request is sent to an object store.
 Result<std::unique_ptr<Storage>> open_backups(const Target& main, Use use);
-std::unique_ptr<Storage> open_main_backups(const Target& main);  // the same, for writing
+std::unique_ptr<Storage> open_main_backups(const Target& main, Use use = Use::Write);
 // The files of database_target(). With Use::Read, a subdirectory that does not exist has none.
 std::unique_ptr<Storage> open_database_backups(const Target& main, std::string_view database, Use use);
 

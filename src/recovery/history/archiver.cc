@@ -27,6 +27,7 @@ constexpr nanoseconds kOthersEvery = std::chrono::minutes(1), kFilesEvery = std:
 constexpr nanoseconds kTidyRetryMin = std::chrono::seconds(1), kTidyRetryMax = std::chrono::minutes(1);
 constexpr nanoseconds kPackedStay = std::chrono::hours(1);
 constexpr std::uint64_t kLogGrowthMax = 32U << 20;
+constexpr nanoseconds kGapReportedFor = std::chrono::hours(24);  // nobody can repair it
 constexpr auto kLastWrites = milliseconds(500);
 
 Mark restorable_end(const Timeline& timeline) {
@@ -120,6 +121,10 @@ Archiver::Status Archiver::status() const {
   if (!missing_.first_missing.empty()) status.damage = missing_.first_missing.front() + " is missing";
   if (!timeline_) return status;
   status.needs_timeline_id = contested_;
+  status.gap = last_gap(*timeline_, previous_end_);
+  // After `keep`, retention itself leaves a gap before the oldest base.
+  if (status.gap && milliseconds(now - status.gap->to.time_ms) > std::min(kGapReportedFor, options_.config.keep))
+    status.gap.reset();
   for (const Damage& damage : unreadable_)
     if (std::ranges::find(timeline_->bases, damage.base) != timeline_->bases.end()) status.damage = damage.why;
   if (const Damage* const damage = damage_of_last_base(*timeline_); damage != nullptr && status.error.empty())
@@ -298,6 +303,7 @@ Result<bool> Archiver::write_segment(Writer& writer) {
   const std::lock_guard lock(mutex_);
   timeline_ = writer.timeline();
   contested_ = writer.contested();
+  previous_end_ = writer.previous_end();
   if (timeline_ && !missing_.damage.empty() && missing_.damage.front().base.timeline != timeline_->id) missing_ = {};
   attach_damage();
   if (more) checks_done_ = std::max(checks_done_, check);

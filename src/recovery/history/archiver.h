@@ -18,6 +18,7 @@
 #include "archive/storage.h"
 #include "base/loop.h"
 #include "history/base_taker.h"
+#include "history/continuity.h"
 #include "history/inventory.h"
 #include "history/replay.h"
 #include "history/store_log.h"
@@ -53,6 +54,7 @@ class Archiver {
     std::uint64_t missing_files = 0;
     std::string damage;              // why some retained states are not restorable; empty: none is known
     bool needs_timeline_id = false;  // a restore of `latest` fails without it
+    std::optional<Range> gap;        // last_gap(), for a day after its end
   };
   Status status() const;
   // Until then nothing is archived.
@@ -107,7 +109,8 @@ class Archiver {
   mutable std::mutex mutex_;  // guards all below
   std::condition_variable changed_;
   bool leading_ = false;
-  bool contested_ = false;  // see Writer
+  bool contested_ = false;  // these two as in Writer
+  std::optional<Mark> previous_end_;
   std::optional<Timeline> timeline_;
   bool current_ = false;  // the last step succeeded, and saw all changes of `history-base`
   bool refresh_wanted_ = false, step_wanted_ = false;

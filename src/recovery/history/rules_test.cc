@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "history/continuity.h"
+
 namespace rq::history {
 namespace {
 
@@ -30,6 +32,46 @@ std::string chosen(std::vector<Timeline> timelines, const Point& point = {}) {
   const Result<const Timeline*> timeline = choose_timeline(catalog, point);
   if (timeline) return std::to_string((*timeline)->id.value);
   return timeline.error().detail.substr(0, timeline.error().detail.find(';'));
+}
+
+// The only timeline of cluster `id`.
+Timeline cluster_of(std::uint64_t id, std::uint64_t begin, std::uint64_t end, const Timeline* source = nullptr) {
+  Timeline timeline = timeline_of(id, {begin}, end);
+  timeline.cluster = timeline.lineage = id;
+  if (source == nullptr) return timeline;
+  timeline.lineage = source->lineage;
+  timeline.predecessor = source->id;
+  timeline.restored_index = source->begin;
+  return timeline;
+}
+
+TEST(HistoryContinuity, OnlyAClusterThatStartedEmptyAbandonsTimelines) {
+  const Timeline first = cluster_of(1, 10, 20);
+  const Catalog catalog{.timelines = {first, cluster_of(2, 30, 40, &first), cluster_of(3, 50, 60)}};
+  EXPECT_TRUE(abandoned_timelines(catalog, 1).empty());
+  EXPECT_TRUE(abandoned_timelines(catalog, 2).empty());
+  EXPECT_EQ(abandoned_timelines(catalog, 3), std::vector{&catalog.timelines[1]});
+  EXPECT_EQ(abandoned_timelines(catalog, 4), (std::vector{&catalog.timelines[1], &catalog.timelines[2]}));
+}
+
+TEST(HistoryContinuity, NeitherADrillNorAnUnrelatedClusterIsASuccessor) {
+  const Timeline first = cluster_of(1, 10, 20), second = cluster_of(3, 30, 40, &first);
+  const Catalog catalog{.timelines = {first, second, cluster_of(4, 50, 60), cluster_of(5, 70, 80, &first),
+                                      cluster_of(2, 15, 90, &first)}};
+  for (const Timeline& restored : {first, second})
+    EXPECT_EQ(line_of_clusters(catalog, restored), (std::vector<std::uint64_t>{1, 3, 5}));
+}
+
+TEST(HistoryContinuity, FindsStatesThatWereNeverArchived) {
+  Timeline timeline = timeline_of(3, {55, 90}, 99);
+  const Catalog catalog{.timelines = {timeline_of(1, {10}, 20), timeline_of(2, {}, 40), timeline}};
+  EXPECT_EQ(last_gap(timeline, end_before(catalog, timeline)), (Range{mark_at(20), mark_at(55)}));
+  EXPECT_EQ(last_gap(timeline, mark_at(54)), std::nullopt);
+  add_event(timeline, pb::HistoryEvent::LOAD, 70);
+  timeline.events.back().set_time_ms(70'000);
+  EXPECT_EQ(last_gap(timeline, {}), (Range{mark_at(69), mark_at(90)}));
+  timeline.events.back().set_time_ms(89'000);
+  EXPECT_EQ(last_gap(timeline, {}), std::nullopt);
 }
 
 TEST(HistoryRules, ALoadEndsARange) {

@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "history/continuity.h"
 #include "history/maintenance.h"
 #include "history/proposals.h"
 #include "history/reader.h"
@@ -149,8 +150,10 @@ Result<bool> Writer::continue_furthest(const Catalog& catalog, Evidence evidence
     RQ_TRY(const bool ours, has_seed ? continues_seed(tail) : continues_chain(timeline, position.applied));
     if (ours) furthest = &timeline;
   }
-  if (furthest != nullptr) timeline_ = *furthest;
-  return furthest != nullptr;
+  if (furthest == nullptr) return false;
+  timeline_ = *furthest;
+  previous_end_ = end_before(catalog, *furthest);
+  return true;
 }
 
 // Cluster ID, term and index do not identify an entry: copies of a data directory produce the same ones. A seed is
@@ -203,11 +206,13 @@ Result<const Timeline*> Writer::find_predecessor(const Catalog& catalog, Index l
       successor.forked_after = timeline_->tail.end.index;
     return found;
   }
-  // A cluster that was started with -history-restore begins with that load.
+  // A cluster that was restored, or deliberately started empty, begins with that load.
   RQ_TRY(const std::vector<raft::Entry> entries, log_.read(log_.first(), last, kReadBytes));
   for (const raft::Entry& entry : entries) {
     RQ_TRY(const replica::GroupView group, replica::read_group(payload_of(entry)));
-    const std::optional<RestoreSource> source = parse_load_name(control_proposal(group).load_image().name());
+    const std::string name = control_proposal(group).load_image().name();
+    if (name.starts_with(kEmptyLoadPrefix) && !catalog.timelines.empty()) return &catalog.timelines.back();
+    const std::optional<RestoreSource> source = parse_load_name(name);
     for (const Timeline& timeline : catalog.timelines) {
       if (!source || timeline.id != source->timeline) continue;
       successor.restored_index = source->index;
@@ -241,6 +246,7 @@ Result<> Writer::begin_timeline(const Catalog& catalog, Index first) {
     log::info("history", began);
   }
   listed_.push_back(timeline.id);
+  previous_end_ = end_before(catalog, timeline);
   timeline_ = std::move(timeline);
   return {};
 }

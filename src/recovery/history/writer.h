@@ -63,6 +63,7 @@ class Writer {
   const std::optional<Timeline>& timeline() const { return timeline_; }
   // Whether `latest` without a timeline ID did not mean that timeline when the archive was last read.
   bool contested() const { return contested_; }
+  std::optional<Mark> previous_end() const { return previous_end_; }  // end_before() that timeline
 
  private:
   // What later entries say about how an entry was applied.
@@ -94,6 +95,7 @@ class Writer {
   std::vector<TimelineId> listed_;  // what it had then
   bool rival_lacks_base_ = false, contested_ = false;
   std::optional<Timeline> timeline_;
+  std::optional<Mark> previous_end_;
   std::map<Index, Outcome> outcomes_;  // from the entries after scanned_after_, up to scanned_to_
   Index scanned_after_, scanned_to_;
 };

@@ -1,2 +1,2 @@
 component(restore COLD DEPS base io text command config ledger replica executor store archive history http cluster
-  database catalog health LIBS dep_re2)
+  auth backup database catalog health LIBS dep_re2)

@@ -3,6 +3,7 @@
 #include <tuple>
 
 #include "base/log.h"
+#include "restore/first_load.h"
 #include "store/store.h"
 
 namespace rq::restore {
@@ -33,9 +34,15 @@ std::vector<archive::ListedDatabase> listed_in(const catalog::Catalog& catalog) 
 
 }  // namespace
 
-CatalogArchiver::CatalogArchiver(Options options, std::unique_ptr<archive::CatalogFiles> files, database::Node& node,
-                                 store::Store& store, const catalog::Service& databases)
-    : options_(std::move(options)), files_(std::move(files)), node_(node), store_(store), databases_(databases) {
+bool has_more_than_main(const catalog::Service& databases, const database::Node& node) {
+  return has_own_databases(*databases.snapshot()->catalog) || node.record().access.version != 0;
+}
+
+CatalogArchiver::CatalogArchiver(Options options, std::unique_ptr<archive::CatalogFiles> files,
+                                 archive::UsersFiles users, database::Node& node, store::Store& store,
+                                 const catalog::Service& databases)
+    : options_(std::move(options)), files_(std::move(files)), users_(std::move(users)), node_(node), store_(store),
+      databases_(databases) {
   loop_.wake();
 }
 
@@ -45,16 +52,17 @@ void CatalogArchiver::stop() {
   loop_.request_stop();
   changed_.notify_all();
   files_->cancel();
+  users_.cancel();
   loop_.stop();
 }
 
 Result<> CatalogArchiver::sync(SteadyTime deadline, Look look) {
-  const std::uint64_t version = databases_.snapshot()->catalog->version;
+  const Versions wanted = present();
   std::unique_lock lock(mutex_);
-  if (version == 0) return {};
+  if (wanted == Versions()) return {};
   const std::uint64_t check = look == Look::Again ? ++checks_wanted_ : 0;
   loop_.wake();
-  while (archived_ < version || checks_done_ < check) {
+  while (archived_.catalog < wanted.catalog || archived_.users < wanted.users || checks_done_ < check) {
     if (loop_.stopping()) return fail(Errc::Canceled);
     if (!store_.is_leader()) return fail(Errc::NotLeader);
     if (node_.clock().now() >= deadline)
@@ -70,12 +78,18 @@ void CatalogArchiver::describe(pb::health::Job& job) const {
 }
 
 void CatalogArchiver::status(JsonTree& tree) const {
-  const std::uint64_t version = databases_.snapshot()->catalog->version;
-  if (version == 0) return;
+  const Versions now = present();
   const std::lock_guard lock(mutex_);
-  tree["catalog"]["version"] = version;
-  tree["catalog"]["archived_version"] = archived_;
-  tree["catalog"]["error"] = error_;
+  for (const auto& [key, version] : {std::pair("catalog", &Versions::catalog), std::pair("users", &Versions::users)}) {
+    if (now.*version == 0) continue;
+    tree[key]["version"] = now.*version;
+    tree[key]["archived_version"] = archived_.*version;
+    tree[key]["error"] = error_;
+  }
+}
+
+CatalogArchiver::Versions CatalogArchiver::present() const {
+  return {databases_.snapshot()->catalog->version, node_.record().access.version};
 }
 
 Pause CatalogArchiver::pass() {
@@ -84,30 +98,42 @@ Pause CatalogArchiver::pass() {
   const bool requested = std::exchange(seen_check_, checks_wanted_) != checks_wanted_;
   lock.unlock();
   const std::shared_ptr<const catalog::Catalog> catalog = databases_.snapshot()->catalog;
-  const bool changed = std::exchange(seen_version_, catalog->version) != catalog->version;
-  if (changed) seen_ms_ = unix_ms(clock.wall());
-  if (catalog->version == 0 || !store_.is_leader()) {
+  const replica::MembershipRecord record = node_.record();
+  const Versions before = std::exchange(seen_, {catalog->version, record.access.version});
+  const bool changed = before != seen_;
+  if (before.catalog != seen_.catalog) seen_ms_ = unix_ms(clock.wall());
+  if (seen_ == Versions() || !store_.is_leader()) {
     due_ = {};
     stored_.reset();
-    note(0, 0, {});
+    note({}, 0, {});
     return kCatalogIdlePoll;
   }
   if (changed || requested || clock.now() >= due_) {
     if (!changed || requested) stored_.reset();
-    const Result<> outcome = store_catalog(*catalog, seen_ms_);
+    const Result<> users = store_users(record);
+    Result<> outcome = catalog->version == 0 ? Result<>() : store_catalog(*catalog, seen_ms_);
+    if (outcome) outcome = users;
     due_ = clock.now() + (outcome ? kCatalogRecheck : kCatalogRetry);
-    note(catalog->version, seen_check_, outcome);
+    note(seen_, seen_check_, outcome);
   }
   return kCatalogPoll;
 }
 
-void CatalogArchiver::note(std::uint64_t version, std::uint64_t check, const Result<>& outcome) {
+Result<> CatalogArchiver::store_users(const replica::MembershipRecord& record) {
+  if (record.access.version == 0) return {};
+  const archive::CatalogName name{options_.cluster(record), record.recoveries, record.access.version,
+                                  unix_ms(node_.clock().wall())};
+  const Result<> saved = users_.save({name, *record.access.value, options_.backup_name}, options_.keep);
+  return saved ? saved : fail(saved.error().code, "the file of the users: " + saved.error().text());
+}
+
+void CatalogArchiver::note(Versions versions, std::uint64_t check, const Result<>& outcome) {
   const std::lock_guard lock(mutex_);
   if (!outcome && error_.empty() && !loop_.stopping())
     log::error(options_.module, "cannot archive the list of databases, retrying: " + outcome.error().text());
   error_ = outcome ? "" : outcome.error().text();
   if (!outcome) return;
-  archived_ = version;
+  archived_ = versions;
   checks_done_ = std::max(checks_done_, check);
   changed_.notify_all();
 }

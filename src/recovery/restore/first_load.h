@@ -33,6 +33,7 @@ class FirstLoad {
   FirstLoad(database::Node& node, store::Store& store, const std::atomic<bool>& stopping)
       : node_(node), store_(store), stopping_(stopping) {}
 
+  bool has_data();
   enum class Turn : std::uint8_t { Leader, HasData, Stopping };
   Turn await_turn();  // Leader: of a cluster whose database is untouched
   // Nothing: this node is stopping or no longer the leader, so another may have to do it.
@@ -40,8 +41,6 @@ class FirstLoad {
                                     const std::vector<std::string>& pragmas);
 
  private:
-  bool has_data();
-
   database::Node& node_;
   store::Store& store_;
   const std::atomic<bool>& stopping_;

@@ -24,28 +24,11 @@ pb::HistoryResponse response_of(int status, const JsonTree& tree) {
   return response;
 }
 
-int status_of(const Error& error) {
-  switch (error.code) {
-    case Errc::BadRequest:
-      return 400;
-    case Errc::NotFound:
-      return 404;
-    case Errc::Unproven:
-      return 409;
-    case Errc::Corrupt:
-    case Errc::Unsupported:
-    case Errc::Unauthorized:
-      return 500;
-    default:
-      return 503;
-  }
-}
-
 // For the steps that precede the load.
-pb::HistoryResponse failure(const Error& error) { return history_refusal(status_of(error), error.text()); }
+pb::HistoryResponse failure(const Error& error) { return history_refusal(history_status(error), error.text()); }
 
 pb::HistoryResponse refuse_without_undo(const Error& error) {
-  const int status = error.code == Errc::Timeout ? 409 : status_of(error);
+  const int status = error.code == Errc::Timeout ? 409 : history_status(error);
   return history_refusal(
       status, "the restore could not be undone, because " + error.text() + "; retry later, or use the option no_undo");
 }
@@ -81,6 +64,23 @@ struct HistoryService::Target {
   }
 };
 
+int history_status(const Error& error) {
+  switch (error.code) {
+    case Errc::BadRequest:
+      return 400;
+    case Errc::NotFound:
+      return 404;
+    case Errc::Unproven:
+      return 409;
+    case Errc::Corrupt:
+    case Errc::Unsupported:
+    case Errc::Unauthorized:
+      return 500;
+    default:
+      return 503;
+  }
+}
+
 pb::HistoryResponse history_error(int status, std::string_view text, WriteEffect effect) {
   JsonTree tree;
   tree["error"] = text;
@@ -114,7 +114,8 @@ void HistoryService::serve(const pb::HistoryRequest& request, const Respond& res
   if (request.kind() == pb::HistoryRequest::RESTORE) return begin_restore(request, respond);
   if (request.kind() != pb::HistoryRequest::SYNC) return respond(show());
   if (store_.held() && store_.is_untouched())
-    return respond(history_refusal(503, "the database is not restored yet; /status?key=restore has the cause"));
+    return respond(
+        history_refusal(503, "the database is not restored yet; /findings or /status?key=restore has the cause"));
   const SteadyTime deadline = node_.clock().now() + std::chrono::milliseconds(request.timeout_ms());
   const bool posted = syncs_.post([this, deadline, respond] {
     Result<> synced = archiver_.sync(Archiver::Goal::Restorable, deadline);
@@ -231,7 +232,7 @@ pb::HistoryResponse HistoryService::replace_database(const Target& target, bool 
   if (!restored || !node_.view().leads()) {
     const Error error = restored ? Error{Errc::NotLeader, {}} : restored.error();
     log::warn("history", "the restore failed: " + error.text());
-    return history_refusal(status_of(error), "the database was not changed: " + error.text());
+    return history_refusal(history_status(error), "the database was not changed: " + error.text());
   }
   if (needs_undo) {  // of the writes since verify_undo()
     const Result<> synced = archiver_.sync(Archiver::Goal::Restorable, node_.clock().now() + kSyncTime);

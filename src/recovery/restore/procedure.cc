@@ -3,6 +3,7 @@
 #include "base/backoff.h"
 #include "base/contain.h"
 #include "base/log.h"
+#include "restore/archived_users.h"
 #include "restore/first_load.h"
 #include "store/store.h"
 #include "transaction/transactions.h"
@@ -13,7 +14,37 @@ namespace {
 constexpr auto kQueuePoll = std::chrono::milliseconds(100);
 constexpr auto kLeaseGap = std::chrono::seconds(2);  // a build is not repeated because of a shorter one
 
+// The users come first, because a database without a backup serves as soon as it exists. They also come last, because
+// dropping what an interrupted restore has left removes grants.
+Result<> prepare_cluster(const Procedure::Context& context, const Image& image) {
+  const auto users = [&] {
+    return image.users ? restore_users(*image.users, context.node, context.store, context.stopping) : Result<>();
+  };
+  RQ_CHECK(users());
+  RQ_CHECK(create_databases(image.databases, context.node, context.store, context.databases, context.stopping));
+  return users();
+}
+
 }  // namespace
+
+bool may_install(const Procedure::Context& context) {
+  store::Store& store = context.store;
+  (void)context.node.view().wait_until(context.node.clock().now() + kLeaseGap, [&] {
+    return context.stopping || store.may_serve_weak() || !store.is_leader();
+  });
+  return store.may_serve_weak() && store.is_untouched();
+}
+
+Result<bool> install(const Procedure::Context& context, const Image& image) {
+  if (const Result<> prepared = context.is_main ? prepare_cluster(context, image) : Result<>(); !prepared) {
+    if (prepared.error().code != Errc::Io) return false;
+    return fail(without_effect(prepared.error()));
+  }
+  const std::optional<Result<Index>> loaded =
+      FirstLoad(context.node, context.store, context.stopping).load(image.path, image.image, image.pragmas);
+  if (loaded) RQ_CHECK(*loaded);
+  return loaded.has_value();
+}
 
 Policy Policy::of_named_database() {
   const auto failed = [](const Error& error, Step /*step*/) {
@@ -93,23 +124,12 @@ bool Procedure::run() {
 
 // Nothing: another node has to continue.
 Result<std::optional<Image>> Procedure::attempt(Policy::Step& step) {
-  database::Node& node = context_.node;
-  store::Store& store = context_.store;
   Result<Image> built = source_.build();
-  (void)node.view().wait_until(node.clock().now() + kLeaseGap,
-                               [&] { return context_.stopping || store.may_serve_weak() || !store.is_leader(); });
-  if (!store.may_serve_weak() || !store.is_untouched()) return std::nullopt;
+  if (!may_install(context_)) return std::nullopt;
   if (!built) return fail(built.error());
   step = Policy::Step::Load;
-  if (context_.is_main) {
-    const Result<> created = create_databases(built->databases, node, store, context_.databases, context_.stopping);
-    if (!created && created.error().code == Errc::Io) return fail(created.error());
-    if (!created) return std::nullopt;
-  }
-  const std::optional<Result<Index>> loaded =
-      FirstLoad(node, store, context_.stopping).load(built->path, built->image, built->pragmas);
-  if (!loaded) return std::nullopt;
-  RQ_CHECK(*loaded);
+  RQ_TRY(const bool installed, install(context_, *built));
+  if (!installed) return std::nullopt;
   return *std::move(built);
 }
 

@@ -18,6 +18,7 @@
 #include <string>
 #include <vector>
 
+#include "archive/users_files.h"
 #include "base/json_tree.h"
 #include "base/workers.h"
 #include "database/node.h"
@@ -38,7 +39,9 @@ struct Image {
   pb::LoadImage image;
   std::vector<std::string> pragmas;
   std::string description;                 // for the log
-  std::vector<PlannedDatabase> databases;  // only of `main`
+  std::vector<PlannedDatabase> databases;  // these three only of `main`
+  std::optional<archive::UsersFile> users;
+  std::vector<std::string> warnings;
 };
 
 struct Source {
@@ -92,5 +95,10 @@ class Procedure {
   bool running_ = true;
   Workers worker_{"restore", 1};
 };
+
+// Whether this node leads the untouched database. Waits for a moment if its lease has just ended.
+bool may_install(const Procedure::Context& context);
+// Restores the users, creates the other databases, and loads the image. False: another leader has to continue.
+Result<bool> install(const Procedure::Context& context, const Image& image);
 
 }  // namespace rq::restore

@@ -1,6 +1,7 @@
 // -history: the leader archives the log (history/archiver.h). -history-restore: a new cluster begins with a state from
 // that archive, or from that of -history-restore-from. Every empty node checks the point, but only the first leader
 // restores it. Every other database has an instance of its own, with the configuration of `main`.
+// The instance of `main` also owns the restore::Rebuild, whose route shares the RPC of those of the history.
 #include <sqlite3.h>
 
 #include <filesystem>
@@ -14,10 +15,12 @@
 #include "base/log_event.h"
 #include "history/rules.h"
 #include "hosting/databases.h"
+#include "restore/archived_users.h"
 #include "restore/backup_plan.h"
 #include "restore/first_load.h"
 #include "restore/history_plan.h"
 #include "restore/history_source.h"
+#include "restore/origins.h"
 #include "restore/procedure.h"
 #include "restore/startup_check.h"
 
@@ -39,13 +42,13 @@ class History final : public Part {
     flags.path("history-restore-from", source_file_,
                "JSON file of the archive for -history-restore, if it is not that of -history");
     flags.text("history-timeline", timeline_, "ID of the timeline for -history-restore");
-    flags.boolean("history-unproven", unproven_, "Let -history-restore accept a state that cannot be proven");
+    flags.boolean("history-unproven", wanted_.unproven, "Let -history-restore accept a state that cannot be proven");
     flags.boolean("history-read-only", read_only_, "With -history-restore: refuse all writes and archive nothing");
     flags.text("history-database", source_database_, "With -history-read-only: serve this database of the archive");
   }
 
   Result<> prepare(io::Disk& /*disk*/) override {
-    if (at_.empty() && (!timeline_.empty() || unproven_ || read_only_))
+    if (at_.empty() && (!timeline_.empty() || wanted_.unproven || read_only_))
       return fail(Errc::BadRequest,
                   "-history-timeline, -history-unproven and -history-read-only require -history-restore");
     if (at_.empty() && !source_file_.empty())
@@ -61,9 +64,9 @@ class History final : public Part {
     RQ_TRY(source_config_, source_file_.empty() ? config_ : read_config(source_file_));
     if (source_file_.empty()) source_file_ = file_;
     RQ_TRY(source_config_.database, restore::parse_database(source_database_));
-    RQ_TRY(timeline_id_, restore::parse_timeline(timeline_));
+    RQ_TRY(wanted_.timeline, restore::parse_timeline(timeline_));
     if (at_.empty()) return {};
-    RQ_TRY(point_, history::parse_point(at_, SystemClock().wall()));
+    RQ_TRY(wanted_.point, history::parse_point(at_, SystemClock().wall()));
     return {};
   }
 
@@ -74,7 +77,7 @@ class History final : public Part {
     part->source_config_.database = database.name;
     part->backlog_ = backlog_;
     part->verify_interval_ = verify_interval_;
-    part->unproven_ = unproven_;
+    part->wanted_.unproven = wanted_.unproven;
     part->read_only_ = read_only_;
     part->config_ = config_;
     part->config_.database = database.name;
@@ -87,10 +90,11 @@ class History final : public Part {
     databases_ = &around.databases;
     options_ = &around.options;
     node_ = &around.node;
+    metrics_ = &around.metrics;
     if (info_->is_main() && config_.target.type == "file" && !read_only_)
       config_.target.volume = std::make_shared<archive::Volume>(config_.location(), info_->dir + "/history-volume");
     if (read_only_) around.api.refuse_queued_writes(store::Store::kReadOnly);
-    add_history_routes(around, [this] { return service_.get(); });
+    add_history_routes(around, [this] { return HistoryHandlers{service_.get(), rebuild_.get()}; });
   }
 
   Result<> before_cluster(store::Store& store) override {
@@ -108,10 +112,9 @@ class History final : public Part {
       store.set_read_only();
       return {};
     }
-    if (file_.empty()) return {};
-    if (const Result<> started = start_archiving(store); !started)
+    if (const Result<> started = file_.empty() ? Result<>() : start_archiving(store); !started)
       return fail(Errc::BadRequest, "cannot start archiving to " + config_.location() + ": " + started.error().text());
-    return {};
+    return info_->is_main() ? offer_rebuild(store) : Result<>();
   }
 
   void status(JsonTree& tree) const override {
@@ -141,6 +144,7 @@ class History final : public Part {
 
   void put_health(pb::health::Copy& copy) const override {
     if (restore_) restore_->describe(copy);
+    if (rebuild_) rebuild_->describe(copy);
     if (!archiver_) return;
     const history::Archiver::Status status = archiver_->status();
     copy.mutable_history()->set_error(status.error);
@@ -156,6 +160,7 @@ class History final : public Part {
   void stop() override {
     stopping_ = true;
     if (source_storage_) source_storage_->cancel();
+    if (rebuild_) rebuild_->stop();
     if (archiver_) archiver_->stop();
     if (catalog_) catalog_->stop();
     if (service_) service_->stop();
@@ -164,11 +169,17 @@ class History final : public Part {
   }
 
  private:
+  struct Wanted {
+    history::Point point;
+    history::TimelineId timeline;
+    bool unproven = false;
+  };
   struct Source {
     history::TimelineId timeline;
     history::Mark mark;
     std::vector<std::string> warnings;
     std::vector<restore::PlannedDatabase> databases;
+    std::optional<archive::UsersFile> users;
   };
 
   // Makes the path absolute. An empty one gives an empty configuration.
@@ -189,6 +200,7 @@ class History final : public Part {
     out.set_unrestorable_seconds(std::chrono::floor<std::chrono::seconds>(status.unrestorable).count());
     out.set_missing_files(static_cast<std::int64_t>(status.missing_files));
     out.set_damage(status.damage);
+    if (status.gap) out.set_gap("between " + describe(status.gap->from) + " and " + describe(status.gap->to));
     if (!status.timeline) return out;
     const history::Timeline& timeline = *status.timeline;
     const std::vector<history::Range> ranges = history::ranges(timeline);
@@ -220,14 +232,12 @@ class History final : public Part {
       RQ_CHECK(restore::check_destination(store, config_.location(), [config = config_] {
         return archive::open_storage(config, archive::Use::Write);
       }));
-    const auto has_databases = [this] {
-      return info_->is_main() && restore::has_own_databases(*databases_->snapshot()->catalog);
-    };
-    archiver_ = history::Archiver::start({config_, release, agreed_scrub, has_databases}, store, node_->clock());
+    const auto even_if_empty = [this] { return info_->is_main() && restore::has_more_than_main(*databases_, *node_); };
+    archiver_ = history::Archiver::start({config_, release, agreed_scrub, even_if_empty}, store, node_->clock());
     if (info_->is_main())
       catalog_ = std::make_unique<restore::CatalogArchiver>(
           restore::CatalogArchiver::Options{"history", restore::timeline_cluster, "", config_.keep},
-          archive::open_catalog_files(config_), *node_, store, *databases_);
+          archive::open_catalog_files(config_), archive::UsersFiles(config_), *node_, store, *databases_);
     if (verify_interval_.count() > 0)
       verifier_ = std::make_unique<restore::Verifier>(
           restore::Verifier::Context{*node_, store, *archiver_, queue_->verification, stopping_},
@@ -246,37 +256,70 @@ class History final : public Part {
     }
     RQ_TRY(source_storage_, archive::open_storage(source_config_, archive::Use::Read));
     // Other nodes may have restored the point already, and begun a timeline in which it means nothing.
-    if (const Result<Source> source = find_source(); !source) {
+    if (const Result<Source> source = find_source(*source_storage_, wanted_); !source) {
       if (options_->join.empty() && options_->disco_mode.empty()) return fail(source.error());
       log::warn("history",
                 "-history-restore will fail unless another node restores the cluster: " + source.error().text());
     }
     begin_procedure(
-        store, [this, &store] { return build_main(store); }, policy_of_main());
+        store, [this, &store] { return build_main(store, *source_storage_, wanted_); }, policy_of_main());
     return {};
   }
 
-  Result<Source> find_source() {
-    history::Reader reader(*source_storage_, &node_->clock());
-    RQ_TRY(const history::Timeline timeline, restore::select_timeline(source_config_, reader, timeline_id_, point_));
+  Result<> offer_rebuild(store::Store& store) {
+    std::vector<restore::Origin> origins;
+    if (!file_.empty()) origins.push_back(history_origin(store));
+    if (!options_->auto_backup.empty()) {
+      RQ_TRY(origins.emplace_back(), restore::backup_origin(options_->auto_backup, *node_, store, *metrics_));
+    }
+    rebuild_ = std::make_unique<restore::Rebuild>(context(store), std::move(origins), options_->production);
+    return {};
+  }
+
+  restore::Origin history_origin(store::Store& store) {
+    const auto find = [this](archive::Storage& storage) {
+      return restore::find_earlier_timelines(storage, config_.location(), restore::timeline_cluster(node_->record()));
+    };
+    const auto build = [this, &store](archive::Storage& storage,
+                                      const pb::HistoryRequest& request) -> Result<restore::Image> {
+      RQ_TRY(const history::Point point, history::parse_point(request.at(), node_->clock().wall()));
+      RQ_TRY(const history::TimelineId timeline, restore::parse_timeline(request.timeline()));
+      return build_main(store, storage, {point, timeline, request.unproven()});
+    };
+    return {.open = [this] { return archive::open_database_storage(config_, {}); },
+            .find = find,
+            .users = [this](archive::Storage& storage) { return restore::users_of_latest(config_, storage); },
+            .build = build,
+            .clean = [this, &store] { restorer(store).clean(); }};
+  }
+
+  Result<Source> find_source(archive::Storage& storage, const Wanted& wanted) {
+    history::Reader reader(storage, &node_->clock());
+    RQ_TRY(const history::Timeline timeline,
+           restore::select_timeline(source_config_, reader, wanted.timeline, wanted.point));
     Source source{.timeline = timeline.id, .warnings = restore::warnings_about(timeline)};
     // A cluster that has dropped all its databases and never wrote to `main` only looks new.
     if (read_only_ || timeline.cluster == restore::timeline_cluster(node_->record())) {
-      RQ_TRY(source.mark, reader.resolve(timeline, point_));
+      RQ_TRY(source.mark, reader.resolve(timeline, wanted.point));
       return source;
     }
     RQ_TRY(restore::HistoryPlan plan,
-           restore::plan_history_restore(source_config_, reader, timeline, point_, stopping_));
+           restore::plan_history_restore(source_config_, reader, timeline, wanted.point, stopping_));
     source.timeline = plan.timeline;
     source.mark = plan.main;
     source.warnings.insert(source.warnings.end(), plan.warnings.begin(), plan.warnings.end());
     source.databases = std::move(plan.databases);
+    RQ_TRY(source.users, restore::users_of_timeline(source_config_, reader, timeline));
     return source;
   }
 
+  restore::Procedure::Context context(store::Store& store) {
+    return {*node_, store, *databases_, *queue_, stopping_, info_->is_main()};
+  }
+
   void begin_procedure(store::Store& store, std::function<Result<restore::Image>()> build, restore::Policy policy) {
-    restore_.emplace(restore::Procedure::Context{*node_, store, *databases_, *queue_, stopping_, info_->is_main()},
-                     restore::Source{std::move(build), [this, &store] { restorer(store).clean(); }}, std::move(policy));
+    restore_.emplace(context(store), restore::Source{std::move(build), [this, &store] { restorer(store).clean(); }},
+                     std::move(policy));
   }
 
   // Clients must never get an empty database instead, so it ends only with a database or with the process.
@@ -299,20 +342,24 @@ class History final : public Part {
     if (source_file_.empty())
       return fail(Errc::Unsupported,
                   "this node needs -history or -history-restore-from until the restore has finished");
-    return replay(store, source, "index " + std::to_string(source.index.value));
+    return replay(store, source, "index " + std::to_string(source.index.value), wanted_.unproven);
   }
 
-  Result<restore::Image> build_main(store::Store& store) {
-    RQ_TRY(Source source, find_source());
+  Result<restore::Image> build_main(store::Store& store, archive::Storage& storage, const Wanted& wanted) {
+    RQ_TRY(Source source, find_source(storage, wanted));
     for (const std::string& warning : source.warnings) log::warn("history", warning);
     log::info("history", "restoring " + describe(source.mark) + " of timeline " + id_text(source.timeline));
-    RQ_TRY(restore::Image image, replay(store, {source.timeline, source.mark.index}, describe(source.mark)));
+    RQ_TRY(restore::Image image,
+           replay(store, {source.timeline, source.mark.index}, describe(source.mark), wanted.unproven));
     image.databases = std::move(source.databases);
+    image.users = std::move(source.users);
+    image.warnings = std::move(source.warnings);
     return image;
   }
 
-  Result<restore::Image> replay(store::Store& store, const history::RestoreSource& source, const std::string& point) {
-    RQ_TRY(restore::Restorer::Restored restored, restorer(store).run(source, unproven_, progress_log()));
+  Result<restore::Image> replay(store::Store& store, const history::RestoreSource& source, const std::string& point,
+                                bool unproven) {
+    RQ_TRY(restore::Restorer::Restored restored, restorer(store).run(source, unproven, progress_log()));
     return restore::Image{.path = std::move(restored.path),
                           .image = std::move(restored.image),
                           .pragmas = std::move(restored.pragmas),
@@ -331,14 +378,14 @@ class History final : public Part {
   std::string file_, source_file_, at_, timeline_, source_database_;
   std::uint64_t backlog_ = 1U << 30;
   config::Duration verify_interval_{0};
-  bool unproven_ = false, read_only_ = false;
-  archive::HistoryConfig config_, source_config_;  // these four from prepare() on
-  history::Point point_;
-  history::TimelineId timeline_id_;
-  const config::Options* options_ = nullptr;  // these four from start() on
+  bool read_only_ = false;
+  archive::HistoryConfig config_, source_config_;  // these three from prepare() on
+  Wanted wanted_;                                  // by -history-restore
+  const config::Options* options_ = nullptr;       // these five from start() on
   const DatabaseInfo* info_ = nullptr;
   hosting::Databases* databases_ = nullptr;
   database::Node* node_ = nullptr;
+  Metrics* metrics_ = nullptr;
   std::atomic<bool> stopping_{false};
   std::unique_ptr<history::Archiver> archiver_;
   std::unique_ptr<restore::CatalogArchiver> catalog_;  // only in `main`
@@ -347,6 +394,7 @@ class History final : public Part {
   std::unique_ptr<restore::HistoryService> service_;
   std::unique_ptr<archive::Storage> source_storage_;  // for -history-restore
   std::optional<restore::Procedure> restore_;
+  std::unique_ptr<restore::Rebuild> rebuild_;  // only in `main`
 };
 
 }  // namespace

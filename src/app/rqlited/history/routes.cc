@@ -1,6 +1,8 @@
 #include "app/rqlited/history/routes.h"
 
 #include <algorithm>
+#include <array>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -24,8 +26,29 @@ Result<bool> parse_switch(const std::string& name, const std::string& value) {
   return fail(Errc::BadRequest, name + " must be true or false");
 }
 
+bool replaces_data(const pb::HistoryRequest& request) {
+  return request.kind() == pb::HistoryRequest::RESTORE || request.kind() == pb::HistoryRequest::REBUILD;
+}
+
+Result<> check_rebuild(const pb::HistoryRequest& request) {
+  const std::array choices{!request.at().empty(), !request.backup().empty(), request.empty()};
+  if (std::ranges::count(choices, true) != 1)
+    return fail(Errc::BadRequest, "a rebuild takes exactly one of: a point such as latest, a backup, and empty");
+  if (request.at().empty() && (!request.timeline().empty() || request.unproven()))
+    return fail(Errc::BadRequest, "timeline and unproven apply only to a point of the history archive");
+  return {};
+}
+
 // Unlike on other routes an unknown parameter is an error: a misspelled dry_run would replace the database.
 Result<> parse_restore(std::string_view query, pb::HistoryRequest& request) {
+  const bool rebuilds = request.kind() == pb::HistoryRequest::REBUILD;
+  const char* const usage = rebuilds ? "a rebuild takes at, timeline, unproven, backup and empty"
+                                     : "a restore takes at, timeline, unproven, no_undo and dry_run";
+  using Switches = std::map<std::string, void (pb::HistoryRequest::*)(bool)>;
+  Switches switches = rebuilds ? Switches{{"empty", &pb::HistoryRequest::set_empty}}
+                               : Switches{{"no_undo", &pb::HistoryRequest::set_no_undo},
+                                          {"dry_run", &pb::HistoryRequest::set_dry_run}};
+  switches.emplace("unproven", &pb::HistoryRequest::set_unproven);
   RQ_TRY(const http::QueryPairs pairs, http::parse_query(query));
   std::set<std::string> seen;
   for (const auto& [name, value] : pairs) {
@@ -34,23 +57,24 @@ Result<> parse_restore(std::string_view query, pb::HistoryRequest& request) {
       request.set_at(value);
     } else if (name == "timeline") {
       request.set_timeline(value);
-    } else if (name == "unproven" || name == "no_undo" || name == "dry_run") {
+    } else if (name == "backup" && rebuilds) {
+      request.set_backup(value);
+    } else if (switches.contains(name)) {
       RQ_TRY(const bool on, parse_switch(name, value));
-      if (name == "unproven") request.set_unproven(on);
-      if (name == "no_undo") request.set_no_undo(on);
-      if (name == "dry_run") request.set_dry_run(on);
+      std::invoke(switches.at(name), request, on);
     } else if (name != "pretty" && name != "redirect" && name != "timeout") {
-      return fail(Errc::BadRequest, "unknown parameter " + config::go_quoted(name) +
-                                        "; a restore takes at, timeline, unproven, no_undo and dry_run");
+      return fail(Errc::BadRequest, "unknown parameter " + config::go_quoted(name) + "; " + usage);
     }
   }
-  return {};
+  return rebuilds ? check_rebuild(request) : Result<>();
 }
 
 pb::HistoryResponse forwarded(const Result<std::string>& reply, const pb::HistoryRequest& request) {
   pb::HistoryResponse response;
   if (reply && response.ParseFromString(*reply)) return response;
   const Error error = reply ? Error{Errc::Corrupt, "malformed RPC response"} : reply.error();
+  if (request.kind() == pb::HistoryRequest::REBUILD && error.effect != WriteEffect::None)
+    return restore::rebuild_failure(error);
   const bool writes = request.kind() == pb::HistoryRequest::RESTORE && !request.dry_run();
   if (writes && error.effect != WriteEffect::None) return restore::unconfirmed_restore(error);
   if (error.code == Errc::Unsupported)
@@ -85,8 +109,8 @@ struct Pending {
 
 class Routes {
  public:
-  Routes(const Surroundings& around, std::function<restore::HistoryService*()> service)
-      : node_(around.node), api_(around.api), service_(std::move(service)) {}
+  Routes(const Surroundings& around, std::function<HistoryHandlers()> handlers)
+      : node_(around.node), api_(around.api), handlers_(std::move(handlers)) {}
 
   void handle(http::Call& call, Kind kind) const {
     const http::Parameters& parameters = call.target.parameters;
@@ -99,7 +123,7 @@ class Routes {
     const auto pending = std::make_shared<Pending>();
     pb::HistoryRequest& request = pending->request;
     request.set_kind(kind);
-    const bool restores = kind == pb::HistoryRequest::RESTORE;
+    const bool restores = replaces_data(request);
     if (const Result<> parsed = restores ? parse_restore(call.target.raw_query, request) : Result<>(); !parsed)
       return respond(restore::history_refusal(400, parsed.error().text()));
     if (node_.store_if_open() == nullptr) return respond(restore::history_refusal(503, fixed_text(Errc::NotOpen)));
@@ -112,7 +136,11 @@ class Routes {
 
   void serve(const pb::HistoryRequest& request, const restore::HistoryService::Respond& respond) const {
     if (!node_.view().leads()) return respond(restore::history_unavailable({Errc::NotLeader, {}}));
-    restore::HistoryService* const service = service_();
+    const auto [service, rebuild] = handlers_();
+    if (request.kind() == pb::HistoryRequest::REBUILD && rebuild != nullptr) return rebuild->serve(request, respond);
+    // A rewind would bring back neither the users nor the other databases.
+    if (replaces_data(request) && !request.dry_run() && rebuild != nullptr && rebuild->waits())
+      return respond(restore::history_refusal(409, "the cluster waits for a rebuild; use .rebuild or POST /rebuild"));
     if (service == nullptr) return respond(restore::history_refusal(404, kDisabled));
     service->serve(request, respond);
   }
@@ -131,7 +159,7 @@ class Routes {
     if (pending->redirect) return pending->redirect({.status = 301, .redirect_to = leader->member.api_url()});
     node_.transport().call(
         leader->member.raft_addr, transport::CallType::History, request.SerializeAsString(),
-        now + (request.kind() == pb::HistoryRequest::RESTORE ? kTimeMax : timeout) + kResponseTime,
+        now + (replaces_data(request) ? kTimeMax : timeout) + kResponseTime,
         [request, done](const Result<std::string>& response) { done(forwarded(response, request)); });
   }
 
@@ -146,13 +174,13 @@ class Routes {
 
   database::Node& node_;
   http::Api& api_;
-  const std::function<restore::HistoryService*()> service_;
+  const std::function<HistoryHandlers()> handlers_;
 };
 
 }  // namespace
 
-void add_history_routes(const Surroundings& around, const std::function<restore::HistoryService*()>& service) {
-  const Routes routes(around, service);
+void add_history_routes(const Surroundings& around, const std::function<HistoryHandlers()>& handlers) {
+  const Routes routes(around, handlers);
   const auto handler = [routes](Kind kind) { return [routes, kind](http::Call& call) { routes.handle(call, kind); }; };
   around.api.add({"/db/history", http::Match::Exact, {"GET"}, {"backup"}, handler(pb::HistoryRequest::SHOW)});
   around.api.add({"/db/history/sync", http::Match::Exact, {"POST"}, {"backup"}, handler(pb::HistoryRequest::SYNC)});
@@ -162,10 +190,13 @@ void add_history_routes(const Surroundings& around, const std::function<restore:
                   {"backup", "load"},
                   handler(pb::HistoryRequest::RESTORE),
                   {.dry_run = true}});
+  if (around.database.is_main())
+    around.api.add({"/rebuild", http::Match::Exact, {"POST"}, {"all"}, handler(pb::HistoryRequest::REBUILD)});
   around.node.door().add<pb::HistoryRequest>(
       {.type = transport::CallType::History,
        .may =
            [](const auth::Caller& caller, const pb::HistoryRequest& request) {
+             if (request.kind() == pb::HistoryRequest::REBUILD) return caller.may("all");
              return caller.may("backup") && (request.kind() != pb::HistoryRequest::RESTORE || caller.may("load"));
            },
        .serve =

@@ -1,0 +1,82 @@
+#include "health/backup_findings.h"
+
+#include <algorithm>
+
+#include "base/database_name.h"
+#include "base/strings.h"
+
+namespace rq::health {
+namespace {
+
+using pb::health::EarlierData;
+
+Finding about_backups(Finding::Level level, const char* code, std::string text, std::string advice) {
+  return {.level = level, .area = "backups", .text = std::move(text), .advice = std::move(advice), .code = code};
+}
+
+Finding waiting(const EarlierData& earlier, const std::string& node) {
+  const auto finding = [](std::string text, std::string advice) {
+    return about_backups(Finding::Level::Bad, "awaits_rebuild", std::move(text), std::move(advice));
+  };
+  if (earlier.rebuilding())
+    return finding("the cluster serves no data until its rebuild has finished",
+                   "wait; the log of node " + node + " shows the progress");
+  if (earlier.description().empty())
+    return finding("node " + node + " is empty and serves no data, because it cannot check for the data of an " +
+                       "earlier cluster: " + earlier.error(),
+                   "correct the location, credentials and key of the archive or the backups; to start anew without "
+                   "this check, run `.rebuild --empty` in the shell");
+  const std::string restore = earlier.timeline().empty() ? "--backup latest" : "latest";
+  return finding(
+      "the cluster is empty and serves no data, because an earlier cluster has left " + earlier.description(),
+      "in the shell, run `.rebuild " + restore + "` to restore it, or `.rebuild --empty` to start anew");
+}
+
+Finding abandoned(const EarlierData& earlier) {
+  const std::string& id = earlier.timeline();
+  return about_backups(
+      Finding::Level::Bad, "not_restored",
+      "this cluster started empty, although an earlier cluster has left " + earlier.description(),
+      "to restore it, save any new writes, and restart all nodes with empty data directories and " +
+          (id.empty() ? "-auto-restore for that file; if it is obsolete, move the earlier cluster's backups away"
+                      : "`-history-restore latest -history-timeline " + id +
+                            "`; if it is obsolete, see `rqlited history forget -h`"));
+}
+
+void check_earlier_data(Findings& out, const Cluster& cluster, const Group& main) {
+  if (main.leading != nullptr && main.leading->has_earlier()) {
+    const EarlierData& earlier = main.leading->earlier();
+    return out.push_back(earlier.waits() ? waiting(earlier, main.leader) : abandoned(earlier));
+  }
+  // What a follower has found may have been restored already, but only the follower knows its own error.
+  for (const Member& member : cluster.members)
+    if (const Copy* const copy = member.copy(kMainDatabase); copy != nullptr && !copy->earlier().error().empty())
+      out.emplace_back(waiting(copy->earlier(), member.id)).node = member.id;
+}
+
+}  // namespace
+
+void check_backups(Findings& out, const Cluster& cluster, const Group& main) {
+  check_earlier_data(out, cluster, main);
+  bool production = false;
+  Names without;  // only a leader makes backups, and any voter can lead
+  for (const Member& member : cluster.members) {
+    production |= member.status && member.status->production();
+    const Copy* const copy = member.copy(kMainDatabase);
+    if (copy != nullptr && main.voters.contains(member.id) && !copy->has_backup() && !copy->has_history())
+      without.insert(member.id);
+  }
+  if (production && !without.empty())
+    out.push_back(about_backups(Finding::Level::Warning, "no_backups",
+                                "these voters of a production cluster make no backups: " + joined(without),
+                                "add an archive with `rqlited init -o DIR -history FILE`, or see docs/backup.md"));
+}
+
+bool has_abandoned_timeline(const Cluster& cluster) {
+  return std::ranges::any_of(cluster.members, [](const Member& member) {
+    const Copy* const copy = member.copy(kMainDatabase);
+    return copy != nullptr && copy->leads() && !copy->earlier().timeline().empty();
+  });
+}
+
+}  // namespace rq::health
