@@ -21,7 +21,7 @@ import suite
 from release_builds import TOP
 
 LONG_SUITES = ["budgets", "databases", "databases_faults", "databases_placement", "databases_backup", "outcomes"]
-LONG_SUITES += ["history_faults", "history_damage", "history_operators", "history_restore"]
+LONG_SUITES += ["history_faults", "history_damage", "history_operators", "history_restore", "reserve"]
 CLUSTER_FILES = "tests/cluster/*/* tests/cluster/*.cc tests/cluster/CMakeLists.txt"
 UNIT_FILES = "src/* tests/support/* tests/import/* tests/fuzz/* tests/scripts/* tests/sim/* tests/CMakeLists.txt"
 SANITIZER_FILES = f"{UNIT_FILES} tests/clients/recorded/* tools/*.supp tests/cluster/databases_cycles_test.py"

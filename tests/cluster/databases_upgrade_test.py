@@ -74,7 +74,7 @@ def test_without_databases_the_files_and_threads_are_those_of_the_last_release()
             cluster.start().leader().execute(TABLE)
             node.rows("SELECT * FROM t")
             files = {str(path.relative_to(node.dir)) for path in Path(node.dir).rglob("*")}
-            return files, sum(thread_names(node).values())
+            return files - {"reserve"}, sum(thread_names(node).values())
 
     old, new = footprint(OLD_BINARY), footprint(BINARY)
     assert old[0] == new[0] and new[1] <= old[1], (old[0] ^ new[0], old[1], new[1])

@@ -8,6 +8,7 @@
 #include "base/json_writer.h"
 #include "base/memory_budget.h"
 #include "database/client_transfers.h"
+#include "io/reserve_file.h"
 #include "ops/status.h"
 #include "transaction/transactions.h"
 
@@ -39,6 +40,7 @@ std::uint64_t directory_bytes(const std::string& dir) {
                                                       error);
   const std::filesystem::recursive_directory_iterator end;
   for (; !error && entry != end; entry.increment(error)) {
+    if (entry->path().filename() == io::ReserveFile::kName) continue;
     std::error_code ignored;
     if (entry->is_regular_file(ignored)) total += entry->file_size(ignored);
   }

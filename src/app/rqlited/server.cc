@@ -3,6 +3,7 @@
 #include <sqlite3.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
@@ -148,6 +149,9 @@ Result<> Server::prepare_directory() {
                                  std::filesystem::perm_options::remove, unsupported);
   RQ_TRY(io::DirectoryLock lock, io::DirectoryLock::take(options_.data_dir));
   lock_.emplace(std::move(lock));
+  // Copies of extensions can need much more than the databases do, so each failed start quadruples the loan.
+  const int failed_starts = legacy_ ? std::clamp(legacy_->starts_in_vain, 0, 3) : 0;
+  start_loan_.emplace(disk_budget_, io::DiskBudget::kMargin << (2 * failed_starts));
   RQ_TRY(to_import_, settle_imports(disk_, options_.data_dir, main_.metrics()));
   old_files_ = disk_.exists(options_.data_dir + "/" + import::kSetAside).value_or(false);
   RQ_CHECK(store::set_temp_folder(disk_, options_.data_dir, std::getenv("SQLITE_TMPDIR")));
@@ -237,8 +241,8 @@ Result<> Server::start() {
   if (const Result<> opened = open_store(); !opened) return failed(kStoreFailed, opened.error());
   if (stopping_) return fail(Errc::Canceled);
   phase_ = Phase::Store;
-  report_started();
   RQ_CHECK(main_.before_cluster());
+  report_started();
   if (const Result<> formed = form_cluster(); !formed) return failed("clustering failure: ", formed.error());
   report_leader();
   say_where_it_serves();
@@ -288,6 +292,8 @@ void Server::say_where_it_serves() const {
 
 Result<> Server::open_store() {
   RQ_CHECK(main_.open_store(legacy_ ? legacy_->blameless : Index{}));
+  start_loan_.reset();
+  disk_budget_.maintain();
   if (const Result<> done = forget_unused_extensions(disk_, *main_.store()); !done)
     log::warn("extensions", "cannot remove unused extensions of earlier runs: " + done.error().text());
   return {};

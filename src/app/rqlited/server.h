@@ -32,6 +32,7 @@
 #include "hosting/router.h"
 #include "http/api.h"
 #include "http/server.h"
+#include "io/overwrites.h"
 #include "io/posix_disk.h"
 #include "store/node_file.h"
 #include "store/store.h"
@@ -112,7 +113,9 @@ class Server {
   SystemRng rng_;
   io::PosixDisk disk_;
   io::DiskBudget disk_budget_{options_.data_dir, clock_};
+  io::OverwriteGuard overwrite_guard_{disk_budget_};
   std::optional<io::DirectoryLock> lock_;
+  std::optional<io::DiskBudget::Loan> start_loan_;  // until `main` is open, or has failed to open
   store::NodeFile identity_;
   bool preexisting_ = false;
   PortTls node_tls_, http_tls_;

@@ -98,6 +98,7 @@ void Server::leave_start() {
 // A member whose disk fails, or is full, waits until it takes writes again. Any other error ends the process: the
 // operator has to act.
 int Server::start_failed(const Error& error) {
+  start_loan_.reset();
   if (stopping_ && error.code == Errc::Canceled && phase_ < Phase::Cluster) return stop();
   const bool disk = error.code == Errc::Io || error.code == Errc::NoSpace;
   if (phase_ < Phase::Cluster && (!disk || !preexisting_)) die(error.detail);
@@ -123,9 +124,11 @@ int Server::watch() {
   const int in_vain = legacy_ ? legacy_->starts_in_vain : 0;
   bool failed = phase_ < Phase::Cluster;
   store::DiskWatch disk(disk_, clock_, options_.data_dir + "/staging",
-                        begun_ + (failed ? kStartAgain.after(static_cast<unsigned>(in_vain)) : kAgeMin));
+                        begun_ + (failed ? kStartAgain.after(static_cast<unsigned>(in_vain)) : kAgeMin),
+                        lock_ ? &disk_budget_ : nullptr);
   Heap heap;
   while (!wait_for_stop(kLookEvery)) {
+    if (io::mapping_is_stuck()) begin_anew("the index of a WAL is not writable: the disk is full or has failed");
     heap.look(clock_.now());
     const bool marked = all_marked();
     if (phase_ >= Phase::Cluster && !failed) {

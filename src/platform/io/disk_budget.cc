@@ -1,17 +1,17 @@
 #include "io/disk_budget.h"
 
-#include <fcntl.h>
 #include <sys/resource.h>
 #include <sys/statvfs.h>
-#include <unistd.h>
 
 #include <algorithm>
+#include <utility>
 
 namespace rq::io {
 namespace {
 
 // When another program has filled the disk, the margin comes out of the reserve, and a DELETE gets only the rest.
 constexpr std::int64_t kReserveMin = 2 * DiskBudget::kMargin, kReserveMax = 64 << 20;
+constexpr std::int64_t kLastResort = DiskBudget::kMargin / 2;  // a part of the margin, so no write has counted on it
 constexpr std::int64_t kFreeAfterRefill = DiskBudget::kMargin / 8;  // for the log and the ledger, until the next claim
 constexpr auto kClaimTime = std::chrono::seconds(5);                // for whoever has claimed space to use it
 constexpr std::uint64_t kAllLogsMax = 1U << 30, kLogMax = 256U << 20, kLogMin = 4U << 20;
@@ -23,8 +23,19 @@ bool limits_file_sizes() {
 
 }  // namespace
 
-DiskBudget::~DiskBudget() {
-  if (file_ >= 0) ::close(file_);
+DiskBudget::Loan::Loan(DiskBudget& budget, std::int64_t bytes) : budget_(budget) {
+  const std::lock_guard lock(budget_.file_mutex_);
+  budget_.file_.adopt();
+  ++budget_.loans_;
+  // Some of what a full file system reports as free cannot be used.
+  if (budget_.measure_locked().free >= bytes + kMargin) return;
+  const std::int64_t held = budget_.file_.bytes();
+  if (budget_.release(bytes, 0)) budget_.lent_ += held - budget_.file_.bytes();
+}
+
+DiskBudget::Loan::~Loan() {
+  const std::lock_guard lock(budget_.file_mutex_);
+  if (--budget_.loans_ == 0) budget_.refill(std::exchange(budget_.lent_, 0));
 }
 
 DiskBudget::State DiskBudget::measure_locked() {
@@ -36,8 +47,9 @@ DiskBudget::State DiskBudget::measure_locked() {
     };
     state.capacity = bytes(disk.f_blocks);
     state.free = bytes(disk.f_bavail);
-    state.reserve = std::clamp(state.capacity / 16, kReserveMin, kReserveMax) & ~std::int64_t{0xffff};
-    state.room = state.free + held_ - state.reserve - kMargin;
+    state.reserve = std::clamp(state.capacity / 16, kReserveMin, kReserveMax) & ~(ReserveFile::kPiece - 1);
+    state.room = state.free + file_.bytes() - state.reserve - kMargin;
+    state.copies_on_write = file_.copies_on_write();
   }
   const std::lock_guard lock(mutex_);
   return last_ = state;
@@ -55,39 +67,54 @@ DiskBudget::State DiskBudget::last() const {
 
 DiskBudget::State DiskBudget::maintain() {
   const std::lock_guard lock(file_mutex_);
+  file_.adopt();
   const State state = measure_locked();
-  const std::int64_t wanted = std::min(state.reserve, held_ + state.free - kMargin);
-  if (wanted <= held_ || clock_.now() < refill_at_ || limits_file_sizes()) return state;
-  if (file_ < 0) file_ = ::open(dir_.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
-  if (hold(wanted)) return measure_locked();
-  refill_at_ = clock_.now() + kClaimTime;
-  return state;
-}
-
-bool DiskBudget::hold(std::int64_t bytes) {
-  if (file_ < 0) return false;
-  if (::fallocate(file_, 0, 0, bytes) == 0) {
-    held_ = bytes;
-    return true;
-  }
-  if (::ftruncate(file_, held_) != 0) held_ = 0;  // frees what was allocated before the failure
-  return false;
+  if (state.capacity != 0 && file_.shrink_to(state.reserve)) return measure_locked();  // copied from a larger disk
+  const std::int64_t wanted = std::min(state.reserve, file_.bytes() + state.free - kMargin);
+  const bool is_worthwhile = wanted >= file_.bytes() + (wanted == state.reserve ? 1 : ReserveFile::kPiece);
+  if (!is_worthwhile || clock_.now() < refill_at_ || limits_file_sizes()) return state;
+  if (!file_.grow_to(wanted)) refill_at_ = clock_.now() + kClaimTime;
+  if (state.is_short()) file_.update_free_space();
+  return measure_locked();
 }
 
 void DiskBudget::take_back(std::int64_t bytes) {
   const std::lock_guard lock(file_mutex_);
+  if (loans_ > 0) {
+    lent_ += bytes;
+  } else {
+    refill(bytes);
+  }
+}
+
+void DiskBudget::refill(std::int64_t bytes) {
+  if (bytes == 0 || file_.bytes() >= last().reserve || limits_file_sizes()) return;
+  file_.update_free_space();
   const State state = measure_locked();
-  const std::int64_t wanted = std::min(state.reserve, held_ + std::min(bytes, state.free - kFreeAfterRefill));
-  if (wanted > held_) (void)hold(wanted);
+  // A claim may have been rounded up to a piece.
+  const std::int64_t taken = std::min(bytes + ReserveFile::kPiece - 1, state.free - kFreeAfterRefill);
+  if (taken > 0 && file_.grow_to(std::min(state.reserve, file_.bytes() + taken))) file_.update_free_space();
 }
 
 void DiskBudget::claim(std::int64_t bytes) {
   const std::lock_guard lock(file_mutex_);
   const State state = measure_locked();
-  if (state.room >= bytes) return;
+  if (state.room < bytes) (void)release(bytes - state.free, kLastResort);
+}
+
+bool DiskBudget::release_for_file(int fd, std::int64_t bytes) {
+  const std::lock_guard lock(file_mutex_);
+  return file_.shares_disk_with(fd) && release(bytes, kLastResort);
+}
+
+bool DiskBudget::release_for_mapping(std::int64_t bytes) {
+  const std::lock_guard lock(file_mutex_);
+  return release(bytes, 0);
+}
+
+bool DiskBudget::release(std::int64_t bytes, std::int64_t kept_min) {
   refill_at_ = clock_.now() + kClaimTime;
-  const std::int64_t kept = std::clamp<std::int64_t>(held_ + state.free - bytes, 0, held_);
-  if (kept < held_ && ::ftruncate(file_, kept) == 0) held_ = kept;
+  return file_.shrink_to(std::max(file_.bytes() - bytes, kept_min));
 }
 
 std::uint64_t DiskBudget::log_limit(const void* owner, const Log& log) {

@@ -15,6 +15,8 @@
 #include <cstring>
 #include <thread>
 
+#include "io/overwrites.h"
+
 namespace rq::io {
 namespace {
 
@@ -66,7 +68,7 @@ class PosixFile final : public File {
   Result<> write_at(std::uint64_t offset, std::string_view bytes) override {
     const std::uint64_t begin = offset;
     while (!bytes.empty()) {
-      const ssize_t done = ::pwrite(fd_, bytes.data(), bytes.size(), static_cast<off_t>(offset));
+      const ssize_t done = pwrite_with_reserve(fd_, bytes.data(), bytes.size(), static_cast<off_t>(offset));
       if (done < 0 && errno == EINTR) continue;
       if (done < 0) return failed("write", path_);
       bytes.remove_prefix(static_cast<std::size_t>(done));

@@ -42,7 +42,8 @@ Result<> SqlExecutor::check_space(SupervisedRun& supervised) {
   const auto wal_file_bytes = static_cast<std::int64_t>(writer_->wal_file_bytes());
   const std::int64_t unwritten = std::max<std::int64_t>(wal_bytes + pages * frame_bytes - wal_file_bytes, 0);
   const auto beyond_file = static_cast<std::int64_t>(writer_->bytes_beyond_file());
-  const std::int64_t needed = std::max(pages * frame_bytes, taken + unwritten) + beyond_file;
+  const std::int64_t committed = std::max(pages * frame_bytes, taken + unwritten) + beyond_file;
+  const std::int64_t needed = room.copies_on_write ? std::max(committed, 2 * pages * frame_bytes) : committed;
   // The quorum's room is an estimate. If the leader relied on it, it would hand over a write that nobody can stop.
   if (!room.quorum_has(needed, grows) || !room.fits_here(needed)) {
     can_shrink_ = true;  // the WAL may hold the space that a retry needs
@@ -81,8 +82,11 @@ bool SqlExecutor::wal_takes_needed_space() const {
 }
 
 void SqlExecutor::claim_for_checkpoint() {
-  if (options_.space != nullptr)
-    options_.space->claim(static_cast<std::int64_t>(writer_->bytes_beyond_file()) + kSmallFiles);
+  if (options_.space == nullptr) return;
+  std::uint64_t bytes = writer_->bytes_beyond_file();
+  // Overwritten pages get their own space from the reserve, but would first use up what is claimed for the new ones.
+  if (bytes > 0 && options_.space->room().copies_on_write) bytes = std::max(bytes, shim_->wal_bytes());
+  options_.space->claim(static_cast<std::int64_t>(bytes) + kSmallFiles);
 }
 
 // The result depends only on the content of the table, so it is the same on all members, also after a restart.

@@ -11,6 +11,7 @@ struct Room {
   std::int64_t here = 0;
   std::int64_t quorum = 0;  // the most that a quorum of the voters has
   std::int64_t reserve = 0;
+  bool copies_on_write = false;  // here, a checkpoint also needs space for the pages that it overwrites
 
   // Only a write that does not make the database larger may use the reserve.
   [[nodiscard]] bool quorum_has(std::int64_t bytes, bool grows) const {

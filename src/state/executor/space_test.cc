@@ -73,5 +73,12 @@ TEST(Space, OnlyAWriteThatDoesNotEnlargeTheDatabaseCommitsWithTheReserve) {
   EXPECT_EQ(leader.apply(only_reserve, kRewrite), std::nullopt);
 }
 
+TEST(Space, WithCopyOnWriteTheCheckpointMustFitToo) {
+  StoppingLeader leader;
+  leader.open();
+  EXPECT_EQ(leader.apply({.reserve = 3 * kMebibyte, .copies_on_write = true}, kRewrite), Errc::Canceled);
+  EXPECT_EQ(leader.apply({.reserve = 3 * kMebibyte}, kRewrite), std::nullopt);
+}
+
 }  // namespace
 }  // namespace rq::executor

@@ -33,7 +33,10 @@ class DiskShare final : public executor::Space {
 
  private:
   [[nodiscard]] executor::Room room_in(const io::DiskBudget::State& state) const {
-    return {.here = state.room, .quorum = state.room + advantage_, .reserve = state.reserve};
+    return {.here = state.room,
+            .quorum = state.room + advantage_,
+            .reserve = state.reserve,
+            .copies_on_write = state.copies_on_write};
   }
 
   io::DiskBudget& budget_;

@@ -58,6 +58,8 @@ bool DiskWatch::works_again() {
   const SteadyTime now = clock_.now();
   if (!next_) next_ = std::max(now + pauses_.next(), earliest_);
   if (now < *next_) return false;
+  std::optional<io::DiskBudget::Loan> loan;
+  if (budget_ != nullptr) loan.emplace(*budget_);
   const Result<> tried = try_disk(disk_, dir_);
   if (tried) return true;
   if (const std::string why = tried.error().text(); why != said_) {

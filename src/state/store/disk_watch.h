@@ -14,6 +14,7 @@
 #include "base/backoff.h"
 #include "base/clock.h"
 #include "io/disk.h"
+#include "io/disk_budget.h"
 
 namespace rq::store {
 
@@ -33,9 +34,9 @@ class DiskWatch {
   static constexpr auto kPauseFirst = std::chrono::milliseconds(250);
   static constexpr auto kPauseMax = std::chrono::seconds(1);
 
-  // `dir`: where it tries to write. Before `earliest` it doesn't.
-  DiskWatch(io::Disk& disk, const Clock& clock, std::string dir, SteadyTime earliest)
-      : disk_(disk), clock_(clock), dir_(std::move(dir)), earliest_(earliest) {}
+  // `dir`: where it tries to write. Before `earliest` it doesn't. `budget`, if any, lends the space for a try.
+  DiskWatch(io::Disk& disk, const Clock& clock, std::string dir, SteadyTime earliest, io::DiskBudget* budget = nullptr)
+      : disk_(disk), clock_(clock), dir_(std::move(dir)), earliest_(earliest), budget_(budget) {}
 
   // To be called again and again while the disk counts as failed. True: it takes writes again.
   bool works_again();
@@ -45,6 +46,7 @@ class DiskWatch {
   const Clock& clock_;
   const std::string dir_;
   const SteadyTime earliest_;
+  io::DiskBudget* const budget_;
   std::optional<SteadyTime> next_;  // none: the failure is new
   Backoff pauses_{kPauseFirst, kPauseMax};
   std::string said_;  // why the disk was refused last
