@@ -58,10 +58,10 @@ def test_sync_and_backup_cover_all_databases():
 
 
 class Terminal:
-    def __init__(self, port, *arguments):
+    def __init__(self, port, *arguments, **variables):
         self.fd, other = pty.openpty()
         command = ["setsid", "--ctty", SHELL, "-p", str(port), *arguments]
-        environment = {"TERM": "xterm", "PATH": os.environ["PATH"]}
+        environment = {"TERM": "xterm", "PATH": os.environ["PATH"], **variables}
         self.process = subprocess.Popen(command, stdin=other, stdout=other, stderr=other, env=environment)
         os.close(other)
 

@@ -69,7 +69,7 @@ class Typed {
   void run(History& history, LineEditor& editor) {
     const std::string text = text_;
     clear();
-    if (!session_.is_secret(text))
+    if (!may_contain_secret(text))
       for (const std::string& line : history.add(trimmed(text))) editor.remember(line);
     session_.execute(text);
   }

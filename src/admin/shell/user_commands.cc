@@ -56,7 +56,7 @@ std::optional<Json> Session::request_access(web::Request request, int* status) {
   } else if (response->status == 404 && (!changes || trimmed(response->body).empty())) {
     error("this node cannot manage users; connect to an upgraded node, or check --prefix", 2);
   } else if (response->status == 400 || response->status == 404 || response->status == 409) {
-    error(trimmed(response->body));
+    return error(trimmed(response->body)), std::nullopt;
   } else {
     error(trimmed(status_problem(*response, StatusForm::WithBody)), 2);
   }
@@ -111,7 +111,6 @@ void Session::add_user(const std::string& name, const UserArguments& given) {
   if (!response) return;
   if (status != 201)
     return error("user " + name + " was added meanwhile, and now has the permissions of this command; check .users");
-  if (name == "*") return report_access_change(*response, "User * created: everybody has these permissions.");
   print("User " + name + " created.\n");
   if (!create_token(name, database.empty() ? database_of_permissions(permissions) : database, given))
     note("the user exists, but you have no token for it; run .token create " + name);
@@ -143,11 +142,6 @@ void Session::change_permissions(const std::string& verb, const std::string& arg
   if (user == nullptr) return error(no_such_user(name));
   const std::vector<std::string> named = permission_list(std::span(words).subspan(1));
   std::vector<std::string> held = texts_of((*user)["perms"]);
-  // Otherwise a misspelled permission, or one that `all` implies, would seem to be revoked.
-  const auto absent = std::ranges::find_if(named, [&](const auto& one) { return std::ranges::count(held, one) == 0; });
-  if (verb == "revoke" && absent != named.end())
-    return error("nothing was revoked: " + *absent + " is not among the permissions of " + name + " (" +
-                 joined(held, " ") + ")");
   const auto response = request_access(user_request("PATCH", name, JsonObject().raw(verb, json_strings(named)).json()));
   if (!response) return;
   for (const std::string& permission : named) {
@@ -165,6 +159,8 @@ void Session::run_token(const std::string& argument) {
   if (words.size() != 2 || given->database) return error(kTokenUsage);
   if (refused_in_transaction(".token")) return;
   if (equal_but_case(words[0], "revoke") && !given->expires) {
+    // Proxies log the paths of requests.
+    if (may_contain_secret(words[1])) return error("that is a secret, not the ID of a token; .users lists the IDs");
     if (const auto response = request_access({.method = "DELETE", .target = "access/tokens/" + url_escaped(words[1])}))
       report_access_change(*response, "Token " + words[1] + " revoked.");
     return;
@@ -189,7 +185,7 @@ bool Session::create_token(const std::string& user, const std::string& database,
   request.target += "/tokens";
   const std::optional<Json> token = request_access(std::move(request));
   if (!token) return false;
-  url.secret = shown_secrets_.emplace_back((*token)["secret"].text());
+  url.secret = (*token)["secret"].text();
   report_access_change(*token, "token:   " + (*token)["id"].text() + "\nsecret:  " + url.secret +
                                    "\nexpires: " + (token->has("expires") ? (*token)["expires"].text() : "never") +
                                    "\nurl:     " + url.text() +
@@ -211,12 +207,6 @@ std::vector<std::string> Session::voter_addresses() {
   std::ranges::for_each(client_.hosts(), add);
   note("not every voter has reported its address; check that the URL lists all of them");
   return addresses;
-}
-
-bool Session::is_secret(std::string_view input) const {
-  return may_contain_secret(input) || std::ranges::any_of(shown_secrets_, [&](const std::string& secret) {
-           return input.find(secret) != std::string_view::npos;
-         });
 }
 
 std::vector<std::string> Session::user_choices(std::span<const std::string> words) {

@@ -48,17 +48,8 @@ Result<UserArguments> parse_user_arguments(std::span<const std::string> words) {
 
 std::vector<std::string> permission_list(std::span<const std::string> words) {
   std::vector<std::string> out;
-  for (const std::string& word : words) {
-    // The name of a table may contain commas, so after one, only an item with @ begins another permission.
-    bool in_table = false;
-    for (const std::string_view item : list_items(word, "")) {
-      if (in_table && item.find('@') == std::string_view::npos)
-        out.back().append(",").append(item);
-      else
-        out.emplace_back(item.substr(std::min(item.find_first_not_of(' '), item.size())));
-      in_table = out.back().find(':') != std::string::npos;
-    }
-  }
+  for (const std::string& word : words)
+    for (const std::string_view item : list_items(word, " ")) out.emplace_back(item);
   return out;
 }
 
@@ -88,7 +79,7 @@ bool may_contain_secret(std::string_view input) {
   const std::string text = lower_case(trimmed(input));
   const auto has = [&](std::string_view part) { return text.find(part) != std::string::npos; };
   if ((has("rqlite://") || has("rqlites://")) && has("@")) return true;
-  return (text.starts_with(".token") && has("revoke")) || (text.starts_with('.') && has(" -") && has("-password"));
+  return has("rqt_") || (text.starts_with('.') && has(" -") && has("-password"));
 }
 
 std::vector<std::string> texts_of(const Json& array) {

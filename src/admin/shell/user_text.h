@@ -38,7 +38,7 @@ struct DriverUrl {
   [[nodiscard]] std::string text() const;
 };
 
-// Whether typed input has a driver URL with a password, or is a command in which people put a secret by mistake.
+// Whether typed input has the secret of a token (auth/access.h), a driver URL with credentials, or --password.
 bool may_contain_secret(std::string_view input);
 
 std::vector<std::string> texts_of(const Json& array);
