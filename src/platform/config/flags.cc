@@ -30,10 +30,11 @@ Durations need a unit: 500ms, 30s, 1h30m, 1d. Lists are comma-separated. To turn
 )";
 
 constexpr const char* kDoctorUsage = R"(Usage: rqlited doctor [flags] <data directory>
-       rqlited doctor -config FILE
+       rqlited doctor -config FILE [-config-only]
 
 Check a node's clock, addresses, disk, ports, certificates, data directory and connections to other nodes, and print
-what to do about each problem. The node may be running or stopped.
+what to do about each problem. The node may be running or stopped. With -config-only, check only that the node would
+accept its settings and the files that they name.
 
 Run it as the node's user, with the same flags, RQLITED_* environment variables and configuration file as the node.
 It accepts every flag that "rqlited -h" lists. Given only the directory of a running node, it uses that node's settings.
@@ -69,6 +70,8 @@ void declare_general(FlagSet& flags, Options& o, SourceFlags& sources) {
   flags.size("memory-limit", o.memory_limit,
              "Memory that this node may use, such as 2GiB. Defaults to the limit of its container or machine");
   flags.text("node-id", o.node_id, "Unique ID of this node. Defaults to the advertised Raft address");
+  flags.boolean("production", o.production,
+                "Report missing backups, and wait instead of starting an empty cluster over an existing archive");
   flags.boolean("version", o.version, "Print version information and exit");
 
   flags.topic("HTTP API and web console");
@@ -278,11 +281,32 @@ Result<> refuse_command_as_directory(const Invocation& invocation, const std::st
                                     " holds a node, and a command such as doctor must come first" + otherwise);
 }
 
+// Text is secret unless it is known to be a path, an address or a name.
+bool may_be_secret(std::string_view name, const FlagSet::Flag& flag) {
+  if (flag.type != FlagSet::Type::Text) return false;
+  const std::string& text = flag.value;
+  if (text.find("://") != std::string::npos || text.find('{') != std::string::npos) return true;
+  if (flag.is_path != nullptr) return !flag.is_path(text);
+  const auto endings = {"-addr", "-id", "-name", "-mode", "-level", "-format", "join", "join-as"};
+  return std::ranges::none_of(endings, [name](const char* ending) { return name.ends_with(ending); });
+}
+
+// Adds the flags that were set since the previous call.
+void record_given(const FlagSet& flags, const std::string& source, std::vector<GivenSetting>& given) {
+  for (const auto& [name, flag] : flags.all()) {
+    if (!flags.given(name) || name == "defaults" || std::ranges::count(given, name, &GivenSetting::name) > 0) continue;
+    const bool hidden = source != "command line" && may_be_secret(name, flag);
+    given.push_back({name, source, hidden ? std::nullopt : std::optional(flag.value)});
+  }
+}
+
 Result<> apply_sources(FlagSet& flags, const Environment& environment, const SourceFlags& sources, Settings& settings) {
   const auto note = [&settings](const std::string& source, const Names& names) {
     settings.origins.push_back("settings from " + source + ": " + (names.empty() ? "none" : joined(names, ", ")));
   };
+  record_given(flags, "command line", settings.options.given);
   RQ_TRY(const Names variables, apply_variables(flags, environment));
+  record_given(flags, "environment", settings.options.given);
   if (!variables.empty()) note("the environment", variables);
   settings.warnings = unknown_variables(flags, environment);
   if (!sources.config.empty()) {
@@ -291,8 +315,11 @@ Result<> apply_sources(FlagSet& flags, const Environment& environment, const Sou
            saved != environment.end() ? Result<std::string>(saved->second) : read_config_file(sources.config));
     RQ_TRY(const Names keys, apply_file(flags, sources.config, settings.file_text));
     note(sources.config, keys);
+    record_given(flags, "file", settings.options.given);
   }
-  return apply_defaults(flags, sources.defaults);
+  RQ_CHECK(apply_defaults(flags, sources.defaults));
+  record_given(flags, "package", settings.options.given);
+  return {};
 }
 
 std::optional<Exit> check(const FlagSet& flags, Options& options) {

@@ -288,6 +288,7 @@ std::string FlagSet::set(const std::string& name, const std::string& value) {
     repeated_ = name;
   else
     given_.push_back(name);
+  flags_.at(name).value = value;
   return flags_.at(name).set(value);
 }
 

@@ -28,6 +28,7 @@ class FlagSet {
     std::string topic;
     bool is_list = false;      // its items are separated by commas
     IsPath is_path = nullptr;  // whether a value, or an item, names a file; null: never
+    std::string value = {};    // as it was last given
 
     std::string_view expected() const;  // for error messages: "true or false"
   };

@@ -3,12 +3,21 @@
 
 #include <chrono>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
 namespace rq::config {
 
 using Duration = std::chrono::nanoseconds;
+
+// A flag that was set, for display.
+struct GivenSetting {
+  std::string name;
+  std::string source;                // "command line", "environment", "file" or "package"
+  std::optional<std::string> value;  // absent if it may be secret, unless it is on the command line
+  bool operator==(const GivenSetting&) const = default;
+};
 
 struct Options {
   std::string data_dir;  // absolute
@@ -20,6 +29,7 @@ struct Options {
   Duration otlp_interval = std::chrono::seconds(30);
   bool otlp_insecure = false, otlp_no_verify = false;
   std::string http_addr = "localhost:4001", http_adv_addr, http_allow_origin, auth, auto_backup, auto_restore;
+  bool production = false;
   std::string http_ca_cert, http_cert, http_key, http_verify_common_name;
   bool http_verify_client = false;
   std::string node_ca_cert, node_cert, node_key, node_verify_server_name, node_verify_common_name;
@@ -65,6 +75,7 @@ struct Options {
   std::string log_level = "info", log_format = "text";
   Duration slow_query_log{0};  // 0: off
   Duration scrub_int = std::chrono::hours(24);
+  std::vector<GivenSetting> given;
 
   bool operator==(const Options&) const = default;
 };

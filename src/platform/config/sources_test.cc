@@ -25,7 +25,9 @@ std::variant<Settings, Exit> parse_sources(Names arguments, Environment environm
 
 Outcome outcome_of(const std::variant<Settings, Exit>& parsed) {
   if (const auto* exit = std::get_if<Exit>(&parsed)) return *exit;
-  return std::get<Settings>(parsed).options;
+  Options options = std::get<Settings>(parsed).options;
+  options.given.clear();  // it names the sources, which these tests vary
+  return options;
 }
 
 Outcome from_flags(Names arguments) { return outcome_of(parse({.arguments = std::move(arguments)})); }
