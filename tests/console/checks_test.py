@@ -9,6 +9,7 @@ import database_checks
 import history_checks
 import outcome_checks
 import proxy_checks
+import secure_checks
 import session_checks
 from console import Console
 from harness import run_tests
@@ -16,4 +17,4 @@ from harness import run_tests
 if __name__ == "__main__":
     with Console() as console:
         modules = session_checks, data_checks, outcome_checks, proxy_checks, history_checks, database_checks
-        run_tests("console", console.checks(*modules, cluster_checks))
+        run_tests("console", console.checks(*modules, secure_checks, cluster_checks))

@@ -23,6 +23,8 @@ def test_the_page_comes_from_the_node_at_once(console):
     node, browser = console.node, console.browser
     browser.open("http://%s/" % node.http_addr, "")
     assert browser.driver.current_url.startswith("http://%s/console/" % node.http_addr)
+    browser.wait(".verdict", "Your data is not fully protected")
+    browser.click("Cluster", "#nav")
     browser.wait(".quorum", "3 voters, tolerates 1 failure.")
     wait_for(lambda: leads(console), "the leader is named", 60, pause=0.1)
     loaded = browser.run("return performance.getEntriesByType('resource').map((one) => one.name)")

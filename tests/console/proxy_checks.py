@@ -124,6 +124,8 @@ def test_proxy_serves_the_console_with_a_login(console):
             browser.open(prefix, "")
             assert browser.driver.current_url == prefix + "/console/", browser.driver.current_url
             log_in(browser, "ann", "ann's")
+            browser.wait(".cards", "3 of 3")
+            browser.click("Cluster", "#nav")
             browser.wait(".quorum", "3 voters")  # from the live stream
             paths = {cookie["path"] for cookie in browser.driver.get_cookies()}
             assert paths == {"/" + prefix.rsplit("/", 1)[1] + "/"}, paths

@@ -56,9 +56,9 @@ def test_rights_and_sessions(console):
 def test_each_user_gets_the_pages_that_work(console):
     browser = console.browser
     for permissions, pages, sign in (
-        (["status"], ["Settings"], "Data directory"),
+        (["status"], ["Overview", "Settings"], "3 of 3"),
         (["load", "ui"], ["Backup"], "Restore"),
-        (["backup", "status"], ["Backup", "History", "Settings"], "Automatic backups"),
+        (["backup", "status"], ["Overview", "Backup", "History", "Settings"], "3 of 3"),
     ):
         browser.open("about:blank", "")
         console.let_in([{"username": "*", "perms": permissions}])

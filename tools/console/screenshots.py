@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Takes the picture of the console that the manual shows, docs/console.png, from three nodes under load.
+"""Takes the picture of the console that the manual shows, docs/console.png, from a cluster of `rqlited init`.
 
 usage: screenshots.py [FOLDER]
 
@@ -19,7 +19,8 @@ from urllib.parse import quote
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "../.."))
 sys.path.insert(0, os.path.join(TOP, "tests/console"))
 from browser import Browser  # noqa: E402
-from harness import Cluster, wait_for  # noqa: E402
+from harness import Cluster  # noqa: E402
+from secure_checks import enter, secure_cluster  # noqa: E402
 
 SIZES = ((1440, 900), (1024, 768), (360, 740))
 ORDERS = "SELECT name, city, total, at FROM orders JOIN customers ON customer = customers.id ORDER BY total DESC"
@@ -33,6 +34,7 @@ EMPTY = {
     "events": ".event-table td",
 }
 PAGES = {
+    "overview": ".details td",
     "cluster": ".facts td",
     "query?sql=" + quote(ORDERS): ".query",
     "data": ".table-list",
@@ -107,26 +109,29 @@ class Shop:
         self.thread.join()
 
 
-def main():
-    folder = sys.argv[1] if len(sys.argv) > 1 else None
+def take_overview() -> None:
+    fill = """CREATE TABLE orders AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT %d)
+              SELECT i, hex(randomblob(40)) FROM n"""
+    with Browser(1200, 660) as browser, secure_cluster(browser) as cluster:
+        cluster.shell("-e", fill % 9000, "-e", ".create shop", "-e", ".use shop", "-e", fill % 60000)
+        enter(browser, cluster.nodes[0], "")
+        browser.wait(".verdict", "Your data is safe")
+        picture(browser, os.path.join(TOP, "docs/console.png"), 1200, 660, whole=False)
+
+
+def take_all(folder: str) -> None:
     with Cluster(3) as cluster, Browser() as browser:
         cluster.start()
         seen = cluster.nodes[0]
-        if folder:
-            os.makedirs(folder, exist_ok=True)
-            take(browser, seen, folder, "empty", EMPTY)
+        os.makedirs(folder, exist_ok=True)
+        take(browser, seen, folder, "empty", EMPTY)
         shop = Shop(cluster)
         try:
             browser.open(seen)
-            browser.wait(".story", "n1 leads")
+            browser.wait(".story", "the leader")
             time.sleep(10)  # something has to be seen of the past
             seen.request("POST", "/leader?wait", {"id": "n2"})
-            browser.wait(".story", "n2 leads for 12", 30)
-            if not folder:
-                browser.look(1200, 760, "light", moving=True)
-                wait_for(lambda: browser.run("return document.querySelectorAll('.raft .dot').length > 20"), "messages")
-                picture(browser, os.path.join(TOP, "docs/console.png"), 1200, 760, whole=False)
-                return
+            browser.wait(".story", "n2 has been the leader for 12", 30)
             take(browser, seen, folder, "full", PAGES)
             take(browser, seen, folder, "error", ERRORS)
             cluster.nodes[2].kill()
@@ -136,4 +141,7 @@ def main():
 
 
 if __name__ == "__main__":
-    main()
+    if len(sys.argv) > 1:
+        take_all(sys.argv[1])
+    else:
+        take_overview()

@@ -35,12 +35,23 @@ std::string users_of(const auth::CredentialStore& store) {
   return out.json();
 }
 
-Result<std::string> settings(io::Disk& disk, const config::Options& options, bool shows_users) {
+std::string given_json(const std::vector<config::GivenSetting>& given) {
+  JsonArray out;
+  for (const config::GivenSetting& setting : given) {
+    JsonObject one;
+    one.text("name", setting.name).text("source", setting.source);
+    if (setting.value) one.text("value", *setting.value);
+    out.add(one);
+  }
+  return out.json();
+}
+
+Result<std::string> settings(io::Disk& disk, const config::Options& options, std::string_view given, bool shows_users) {
   JsonArray certificates;
   for (const auto& [port, path] : {std::pair("http", options.http_cert), std::pair("node", options.node_cert)})
     if (!path.empty()) certificates.add(certificate(port, path));
   JsonObject out;
-  out.raw("certificates", certificates.json());
+  out.raw("certificates", certificates.json()).raw("settings", given);
   if (options.auth.empty()) {
     out.raw("users", "null");
   } else if (shows_users) {
@@ -53,9 +64,10 @@ Result<std::string> settings(io::Disk& disk, const config::Options& options, boo
 
 }  // namespace
 
-void add_settings(const hosting::Surroundings& around, io::Disk& disk) {
-  const auto answer = [&disk, &api = around.api, &options = around.options](const http::Call& call, bool shows_users) {
-    Result<std::string> body = settings(disk, options, shows_users);
+void add_settings(const hosting::Surroundings& around, io::Disk& disk, const std::vector<config::GivenSetting>& given) {
+  const auto answer = [&disk, &api = around.api, &options = around.options,
+                       json = given_json(given)](const http::Call& call, bool shows_users) {
+    Result<std::string> body = settings(disk, options, json, shows_users);
     if (!body) return api.respond_error(*call.exchange, 500, body.error().text());
     api.respond(*call.exchange, 200, "Content-Type: application/json; charset=utf-8\r\n", *std::move(body));
   };

@@ -44,12 +44,16 @@ std::set<std::string, std::less<>> without_changes(const std::set<std::string, s
   std::set<std::string, std::less<>> out;
   for (const std::string_view permission : kOnlyLook)
     if (permissions.contains("all") || permissions.contains(permission)) out.emplace(permission);
+  if (permissions.contains("read")) out.emplace("read");
   return out;
 }
 
 // For `main` also those that `all` implies and unknown ones, which earlier releases list.
 auth::Permissions permissions_for(const auth::Permissions& held, std::string_view database) {
   auth::Permissions out = auth::permissions_in(held, database);
+  // Only a user who is limited to some tables has `read`.
+  out.erase("read");
+  if (auth::grants(held, "read", database) && !auth::grants(held, "query", database)) out.insert("read");
   if (database != kMainDatabase) return out;
   for (const std::string& permission : held)
     if (permission.find('@') == std::string::npos) out.insert(permission);
@@ -61,7 +65,7 @@ std::set<std::string, std::less<>> usable(const auth::Permissions& held, const s
   std::set<std::string, std::less<>> out;
   for (const std::string& name : databases) {
     const auto may = [&](std::string_view permission) { return auth::grants(held, permission, name); };
-    if (may("query") || may("status") || may("backup") || (may("load") && may("ui"))) out.insert(name);
+    if (may("query") || may("read") || may("status") || may("backup") || (may("load") && may("ui"))) out.insert(name);
   }
   return out;
 }
@@ -131,6 +135,7 @@ void SignIn::me(http::Call& call) {
     tree["default_database"] = user ? user->database : std::string();
     tree["databases"].set_raw(json_strings(usable(held, options_.databases())));
     tree["manages"].set_raw(options_.read_only ? "[]" : json_strings(managed(held)));
+    tree["administrator"] = held.contains("all");
     tree["csrf"] = session ? http::csrf_token(*session) : std::string();
     if (user)
       tree["user"] = user->name;

@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 
+#include "app/rqlited/discovery.h"
 #include "app/rqlited/version.h"
 #include "auth/sessions.h"
 #include "console/activity.h"
@@ -18,6 +19,7 @@
 #include "console/logouts.h"
 #include "console/members.h"
 #include "console/plain_page.h"
+#include "console/safety.h"
 #include "console/settings.h"
 #include "console/sign_in.h"
 #include "console/support.h"
@@ -42,6 +44,12 @@ std::vector<std::string> names_of(const hosting::Databases& databases) {
   for (const auto& [name, entry] : state->catalog->databases)
     if (entry.state == catalog::State::Ready) names.push_back(name);
   return names;
+}
+
+std::vector<config::GivenSetting> shown_settings(std::vector<config::GivenSetting> given) {
+  for (config::GivenSetting& setting : given)
+    if (setting.value) setting.value = without_secrets({*setting.value}).front();
+  return given;
 }
 
 class Console final : public Part {
@@ -71,8 +79,9 @@ class Console final : public Part {
     if (is_main) {
       shared_ = std::make_shared<Shared>();
       shared_->cluster = &around.node.view();
-      console::add_settings(around, *disk_);
+      console::add_settings(around, *disk_, shown_settings(around.options.given));
     }
+    console::add_safety(around);
     console::add_plain_page(around);
     if (read_only_) around.api.keep_console_read_only();
     around.api.name_cookie_after([view = shared_->cluster] { return view->cluster_id(); });

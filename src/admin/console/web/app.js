@@ -26,6 +26,7 @@ import {
   loadSession,
   login,
   logout,
+  mayListUsers,
   session,
   sessionEvents,
 } from "./lib/api.js";
@@ -72,6 +73,7 @@ let first = true;
 
 /** @param {Page} page */
 function mayOpen(page) {
+  if (page.id === "users") return mayListUsers();
   if (page.id !== "databases") return page.needs.split(", or ").some((all) => all.split(" and ").every(can));
   return clusterRoot() !== null && (session.manages.length > 0 || (otherDatabases().length > 0 && can("status")));
 }
@@ -184,6 +186,11 @@ async function showPage() {
 
 /** What somebody sees who may not see the page. @param {Page} page */
 function forbidden(page) {
+  if (page.id === "users" && !session.auth)
+    return el("p", {
+      class: "state",
+      text: "There are no users: this node runs without -auth, so every client has full access.",
+    });
   const who = session.user === null ? "You are not logged in" : `You are logged in as ${session.user}`;
   return el(
     "div",
@@ -373,7 +380,7 @@ function goTo() {
 
 async function start() {
   // Its files come while the node says who is logged in.
-  const page = kPages.find((one) => one.id === (address().id || "cluster"));
+  const page = kPages.find((one) => one.id === (address().id || "overview"));
   if (page) load(page).catch(() => {}); // showPage() tries again, and says what is wrong
   try {
     await loadSession();

@@ -21,6 +21,7 @@ import { effectOf, kConsequences, kEffectHeader } from "./effect.js";
  * @property {string | null} user
  * @property {string[]} permissions  `all` stands for every one; without those that a read-only console takes away
  * @property {boolean} read_only
+ * @property {boolean} administrator  has `all` for the whole cluster, even if the console is read-only
  * @property {string} csrf
  * @property {string} database  that this console serves
  * @property {boolean} prefixed  whether the node was asked under /d/NAME/
@@ -68,6 +69,7 @@ const kNobody = {
   user: null,
   permissions: [],
   read_only: false,
+  administrator: false,
   csrf: "",
   database: "main",
   prefixed: false,
@@ -81,6 +83,8 @@ export let session = kNobody;
 
 /** The path under which the cluster's own routes are; null if they cannot be reached from this page. */
 export const clusterRoot = () => rootOf(document.baseURI, session);
+
+export const mayListUsers = () => session.auth && session.administrator && clusterRoot() !== null;
 
 /** For texts: "the database", or "the database shop" where there are several. */
 export const theDatabase = () =>

@@ -1,7 +1,11 @@
 // The few icons of the console: strokes in a square of 20.
 import { svg } from "./el.js";
 
+const kCircle = "M17.5 10a7.5 7.5 0 1 1-15 0 7.5 7.5 0 0 1 15 0z";
 const kPaths = {
+  check: `${kCircle}M6.5 10.2l2.5 2.5 4.5-5`,
+  dash: `${kCircle}M7 10h6`,
+  question: `${kCircle}M8 8a2 2 0 1 1 3 1.7c-.7.4-1 .7-1 1.5M10 14v0`,
   backup: "M10 3.5v8M6.8 8.6 10 11.8l3.2-3.2M3.5 12.5v4h13v-4",
   events: "M7 5.5h10M7 10h10M7 14.5h10M3.5 5.5v0M3.5 10v0M3.5 14.5v0",
   more: "M4.5 10v0M10 10v0M15.5 10v0",

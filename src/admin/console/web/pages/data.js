@@ -126,7 +126,7 @@ class DataPage {
     live.addEventListener("change", () => this.#follow(live));
     view.actions.append(
       jump,
-      el("label", { class: "check", title: "Refresh when rows change" }, live, "Live"),
+      el("label", { class: "check", title: "Refresh when rows change", hidden: !can("query") }, live, "Live"),
       el("a", {
         class: "button",
         text: "Query",

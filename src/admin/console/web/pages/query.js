@@ -186,7 +186,7 @@ class QueryPage {
     const timer = setInterval(() => this.#watchTransaction(), 1000);
     view.signal.addEventListener("abort", () => clearInterval(timer));
     // The editor works without names to offer as well.
-    if (can("query"))
+    if (can("query") || can("read"))
       loadSchema({ signal: view.signal }).then(
         (tables) => this.editor.offer(tables),
         () => {},

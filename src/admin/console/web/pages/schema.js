@@ -41,6 +41,7 @@ class SchemaPage {
       type: "button",
       text: "Sizes",
       title: "Reads the whole database",
+      hidden: !can("query"),
       onclick: () => this.#measure(sizes),
     });
     const count = el("button", {
@@ -326,12 +327,22 @@ class SchemaPage {
   async #count(button) {
     await busy(button, async () => {
       for (const table of this.tables.filter((one) => !one.internal && !one.error)) {
-        const { rows } = await rowsOf(`SELECT count(*) FROM ${name(table.name)}`, { signal: this.view.signal });
-        const count = Number(rows.at(0)?.[0]);
-        this.counts.set(table.name, `${count.toLocaleString("en")} ${count === 1 ? "row" : "rows"}`);
+        this.counts.set(table.name, await rowCount(table, this.view.signal));
       }
       this.draw();
     });
+  }
+}
+
+/** @param {Table} table @param {AbortSignal} signal */
+async function rowCount(table, signal) {
+  try {
+    const { rows } = await rowsOf(`SELECT count(*) FROM ${name(table.name)}`, { signal });
+    const count = Number(rows.at(0)?.[0]);
+    return `${count.toLocaleString("en")} ${count === 1 ? "row" : "rows"}`;
+  } catch (error) {
+    if (inWords(error).startsWith("permission denied")) return "no permission";
+    throw error;
   }
 }
 

@@ -1,6 +1,6 @@
 // How this node was started and what it is: flags, versions, certificates, extensions, users; and all that /status,
 // /nodes and /debug/vars say, to be searched.
-import { api, can, session } from "../lib/api.js";
+import { api, can, mayListUsers, session } from "../lib/api.js";
 import { notify } from "../lib/dialog.js";
 import { el } from "../lib/el.js";
 import { clock, count, duration } from "../lib/format.js";
@@ -9,9 +9,8 @@ import { icon } from "../lib/icon.js";
 /**
  * @typedef {{port: string, file: string, subject?: string, names?: string[], not_after?: number, error?: string}}
  *   Certificate
- * @typedef {{name: string, permissions: string[], database?: string}} User
- * @typedef {{certificates: Certificate[], users?: User[] | null}} Settings  `users`: null without a file of users, absent
- *   for those who may not see them
+ * @typedef {{name: string, source: string, value?: string}} Setting  without `value` if that may be secret
+ * @typedef {{certificates: Certificate[], settings?: Setting[]}} Settings
  */
 
 const kSources = { status: "../status", nodes: "../nodes?nonvoters", vars: "../debug/vars" };
@@ -40,13 +39,13 @@ export async function show(view) {
       settings
         ? [
             panel("This node", facts(status)),
-            panel("Command-line flags", flags(vars.cmdline ?? [], status.store?.dir ?? "")),
             panel("Certificates", certificates(settings.certificates)),
-            panel("Users", users(settings.users)),
+            panel("Users", users()),
           ]
         : panel("This database", databaseFacts(status)),
       panel("SQLite extensions", extensions(status.extensions)),
     ),
+    ...(settings ? [panel("Configuration", configuration(settings.settings))] : []),
     everything(view, { status, nodes, ...(vars && { vars }) }),
   );
 }
@@ -98,29 +97,17 @@ const databaseFacts = (status) =>
     ["SQLite", status.store?.sqlite3?.version ?? "–"],
   ]);
 
-/** @param {string[]} line  the process's arguments, without secrets @param {string} dir  the data directory */
-function flags(line, dir) {
-  const lastPart = (/** @type {string} */ path) => path.replace(/\/+$/, "").split("/").pop();
-  const endsWithDir =
-    !/^--?data-dir$/.test(line.at(-2) ?? "") && [lastPart(dir), "."].includes(lastPart(line.at(-1) ?? ""));
-  /** @type {[string, string][]} */
-  const rows = [];
-  for (let i = 1; i < line.length; i++) {
-    const word = line[i];
-    if (!word.startsWith("-")) continue;
-    const [name, value] = word.split(/=(.*)/s);
-    const next = line[i + 1];
-    if (value !== undefined) rows.push([name, value]);
-    else if (next !== undefined && !next.startsWith("-") && (i + 2 < line.length || !endsWithDir))
-      rows.push([name, line[++i]]);
-    else rows.push([name, "on"]);
-  }
-  if (!rows.length)
-    return el("p", {
-      class: "muted",
-      text: "None. Settings from the environment or a configuration file are not shown here.",
-    });
-  return pairs(rows.map(([name, value]) => [name.replace(/^--?/, "-"), el("code", { text: value })]));
+/** @param {Setting[] | undefined} all */
+function configuration(all) {
+  if (!all) return el("p", { class: "muted", text: "A node of an earlier release responded, which does not list it." });
+  const shown = (/** @type {Setting} */ { source, value }) =>
+    el(
+      "span",
+      { class: "setting" },
+      value === undefined ? el("em", { text: "hidden: it may be secret" }) : el("code", { text: value || '""' }),
+      el("span", { class: "badge", text: source }),
+    );
+  return pairs([...all].sort((a, b) => a.name.localeCompare(b.name, "en")).map((one) => [one.name, shown(one)]));
 }
 
 /** @param {Certificate[]} all */
@@ -147,9 +134,8 @@ function certificates(all) {
   );
 }
 
-/** @param {User[] | null | undefined} all */
-function users(all) {
-  if (all === null) {
+function users() {
+  if (!session.auth) {
     return el(
       "p",
       {},
@@ -159,19 +145,8 @@ function users(all) {
       " enables it.",
     );
   }
-  if (!all)
-    return el("p", { class: "muted" }, "Listing the users requires the permission ", el("code", { text: "all" }), ".");
-  return pairs(
-    all.map((user) => [
-      user.name === "*" ? "everybody" : user.name,
-      el(
-        "span",
-        { class: "badges" },
-        ...user.permissions.map((text) => el("span", { class: "badge", text })),
-        user.database && el("span", { class: "muted", text: `default database ${user.database}` }),
-      ),
-    ]),
-  );
+  if (mayListUsers()) return el("p", {}, "See the ", el("a", { href: "#/users", text: "Users page" }), ".");
+  return el("p", { class: "muted" }, "Listing the users requires the permission ", el("code", { text: "all" }), ".");
 }
 
 /** @param {{names?: string[], next?: string[]} | undefined} known */

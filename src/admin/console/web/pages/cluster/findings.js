@@ -2,7 +2,10 @@
 import { api, can } from "../../lib/api.js";
 import { el } from "../../lib/el.js";
 
-/** @typedef {{severity: "warning" | "critical", area: string, cause: string, remedy: string}} Finding */
+/**
+ * @typedef {{severity: "warning" | "critical", code: string, area: string, cause: string, remedy: string,
+ *   node?: string, database?: string}} Finding
+ */
 
 const kRefreshMs = 2000;
 
@@ -23,10 +26,9 @@ export class Findings {
     while (!signal.aborted && can("status")) {
       // The page says by itself when it has lost contact with the node.
       const response = await api.get("../findings", { signal, once: true }).catch(() => null);
-      if (response && JSON.stringify(response) !== this.#shown) {
-        this.#shown = JSON.stringify(response);
+      if (response) {
         this.severity = response.severity;
-        this.#draw(response.findings);
+        this.draw(response.findings);
         changed();
       }
       await new Promise((resolve) => setTimeout(resolve, kRefreshMs));
@@ -34,7 +36,9 @@ export class Findings {
   }
 
   /** @param {Finding[]} findings */
-  #draw(findings) {
+  draw(findings) {
+    if (JSON.stringify(findings) === this.#shown) return;
+    this.#shown = JSON.stringify(findings);
     this.root.hidden = findings.length === 0;
     const critical = (/** @type {Finding} */ finding) => Number(finding.severity === "critical");
     this.#list.replaceChildren(
