@@ -109,6 +109,7 @@ Result<> is_vouched_for(const std::string& cert_path, const std::string& ca_path
   const bool good = X509_verify_cert(context.get()) == 1;
   ERR_clear_error();
   if (!good) return fail(Errc::BadRequest, X509_verify_cert_error_string(X509_STORE_CTX_get_error(context.get())));
+  if (tls::is_revoked(context.get(), chain.front().get())) return fail(Errc::BadRequest, "certificate revoked");
   return {};
 }
 

@@ -240,6 +240,15 @@ Result<Authorities> read_authorities(const File& file) {
   return out;
 }
 
+bool is_revoked(const X509_STORE_CTX* context, X509* certificate) {
+  STACK_OF(X509_CRL)* const lists = X509_STORE_CTX_get1_crls(context, X509_get_issuer_name(certificate));
+  bool revoked = false;
+  for (int i = 0; !revoked && i < sk_X509_CRL_num(lists); ++i)
+    revoked = X509_CRL_get0_by_cert(sk_X509_CRL_value(lists, i), nullptr, certificate) == 1;
+  sk_X509_CRL_pop_free(lists, X509_CRL_free);
+  return revoked;
+}
+
 std::string out_of_time(const X509* certificate) {
   if (X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0)
     return "expired " + time_text(X509_get0_notAfter(certificate));

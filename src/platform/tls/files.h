@@ -50,6 +50,10 @@ struct Authorities {
 };
 Result<Authorities> read_authorities(const File& file);
 
+// Whether a revocation list in the store of a verification names the certificate. The lists are as trusted as the file
+// that holds them, so they do not expire, and an authority may have none or several.
+bool is_revoked(const X509_STORE_CTX* context, X509* certificate);
+
 // "expired 2026-01-02T03:04:05Z", "is not valid before ..."; empty: valid now.
 std::string out_of_time(const X509* certificate);
 

@@ -135,6 +135,10 @@ int SslSession::on_verify(int right, X509_STORE_CTX* context) {
     X509_STORE_CTX_set_error(context, X509_V_ERR_CERT_REJECTED);  // the alert is "bad certificate"
     right = 0;
   }
+  if (right == 1 && is_revoked(context, X509_STORE_CTX_get_current_cert(context))) {
+    X509_STORE_CTX_set_error(context, X509_V_ERR_CERT_REVOKED);
+    right = 0;
+  }
   if (right != 1 && self->refused_.empty()) self->refused_ = refused_text(context, self->host_, self->common_name_);
   return right;
 }
