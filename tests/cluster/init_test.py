@@ -105,8 +105,9 @@ def test_a_cluster_is_created_changed_and_repaired_with_only_its_files():
         report = run(BINARY, "doctor", "data-n2")
         assert "settings of the running node" in report and "the node is ready" in report, report
         assert report.count("n2/node.pem (CN") == 1, report  # both ports use it
+        assert "make no backups" in report, report
         of_this_machine = "clock|disk|names: other machines cannot reach"
-        assert not re.search(rf"\[warn\] (?!{of_this_machine})", report), report
+        assert not re.search(rf"\[warn\] (?!{of_this_machine}|.*make no backups)", report), report
 
         Path("cluster/shop.toml").write_text('prefix = "/d/shop"\n' + Path("cluster/admin.toml").read_text())
         assert "7" in run(SHELL, "--profile", "cluster/shop.toml", "-D", "main", "-e", "SELECT v FROM t")
@@ -161,6 +162,49 @@ def test_secrets_are_random_private_and_off_the_nodes():
             run(*verify, "-CAfile", "other/ca.pem", f"cluster/{name}/node.pem", status=2)
 
 
+def names_of(node):
+    text = run("openssl", "x509", "-in", f"cluster/{node}/node.pem", "-noout", "-ext", "subjectAltName")
+    return {name.split(":", 1)[1] for name in text.splitlines()[1].split(", ")}
+
+
+def test_certificates_keep_their_names_and_last_825_days():
+    with workstation():
+        init("-hosts", "db1,db2,db3", "-names", "DB.example.com., *.db.example.com,n1=[fd00::1]")
+        shared = {"db.example.com", "*.db.example.com"}
+        for flags in ("-renew", "-rotate ca", "-continue", "-continue", "-add-node db4", "-add-node db5 -replace n2"):
+            init(*flags.split())
+        assert names_of("n1") == {"db1", "FD00:0:0:0:0:0:0:1", *shared}
+        assert names_of("n2") == {"db5", *shared} and names_of("n4") == {"db4", *shared}
+        init("-renew", "-drop-names", "*.db.example.com,n1=fd00::1", "-names", "10.0.0.9")
+        assert names_of("n1") == {"db1", "db.example.com", "10.0.0.9"}
+        dates = run("openssl", "x509", "-in", "cluster/n1/node.pem", "-noout", "-dates")
+        first, last = (ssl.cert_time_to_seconds(date) for date in re.findall("=(.*)", dates))
+        assert last - first + 1 == 825 * 86400
+
+
+def test_openssl_reads_the_revocation_and_an_id_is_never_reused():
+    with workstation():
+        init("-hosts", "db1,db2,db3")
+        shutil.copy("cluster/n3/node.pem", "old.pem")
+        init("-remove-node", "n3")
+        verify = ["openssl", "verify", "-crl_check", "-CAfile", "cluster/n1/ca.pem"]
+        assert "certificate revoked" in run(*verify, "old.pem", status=2)
+        run(*verify, "cluster/n2/node.pem")
+        assert "Wrote cluster/n4" in init("-add-node", "db4")
+        shutil.rmtree("cluster/n4")
+        assert "Wrote cluster/n5" in init("-add-node", "db5")
+
+
+def test_a_url_names_the_database_of_its_user_and_prometheus_gets_the_alerts():
+    with workstation():
+        init("-hosts", "db1")
+        assert ":4001/shop?" in init("-add-user", "a", "-perms", "status,query@shop")
+        assert ":4001/?" in init("-add-user", "b", "-perms", "query@shop,query")
+        [rules] = yaml.safe_load(Path("cluster/prometheus.yml").read_text())["rule_files"]
+        example = Path(__file__).resolve().parents[2] / "examples/monitoring/alerts.yml"
+        assert Path("cluster", rules).read_text() == example.read_text()
+
+
 def test_edits_are_kept():
     with workstation():
         init("-hosts", "db1,db2,db3")
@@ -192,6 +236,7 @@ def test_a_refusal_names_its_cause_and_changes_nothing():
         assert not Path("cluster").exists()
         init("-hosts", "db1")
         refused("-add-node db2 -replace n1", "no quorum")
+        refused("-remove-node n1", "no voter")
         shutil.rmtree("cluster")
         init("-hosts", "db1,db2,db3")
         refused("-hosts db1,db2,db3", "not empty")
@@ -204,6 +249,20 @@ def test_a_refusal_names_its_cause_and_changes_nothing():
         refused("-remove-user bo", "no user")
         refused("-add-node db4 -add-node db5", "twice", 2)
         refused("-renew -add-user bo", "one of", 2)
+        refused("-renew -names db:4001", "without a port")
+        refused("-renew -names n9=db", "no node")
+        refused("-renew -drop-names n1=db1", "needs that name")
+        refused("-renew -drop-names db", "does not have")
+        refused("-remove-node ..", "no node")
+        refused("-rotate app", ".token")
+        refused("-recreate", "-rotate ca")
+        init("-rotate", "nodes")
+        for flags in ("-rotate ca", "-renew", "-add-node db4", "-remove-node n3"):
+            refused(flags, "step 1 of 3")
+        init("-continue")
+        init("-continue")
+        run("sh", "-c", "sed -i s/join-read-only/join/ cluster/n?/users.json")
+        refused("-add-node db4 -read-replica", "join-read-only")
         Path("cluster/n2/users.json").write_text("[]")
         refused("-add-user bo", "differ")
         Path("cluster/ca.key").unlink()

@@ -86,7 +86,8 @@ class SecureCluster(Cluster):
         self.archive = Path(self.base, "archive")
         if history:
             self.archive.mkdir()
-            settings = {"type": "file", "key_file": new_key(self.base), "sub": {"dir": str(self.archive)}}
+            self.key = Path(new_key(self.base))
+            settings = {"type": "file", "key_file": str(self.key), "sub": {"dir": str(self.archive)}}
             Path(self.base, "history.json").write_text(json.dumps(settings))
             init_flags = ["-history", "history.json", *init_flags]
         self.init_output = self.init("-hosts", ",".join(node.http_addr for node in self.nodes), *init_flags)

@@ -1,9 +1,15 @@
 #include "setup/cluster_directory.h"
 
-#include <algorithm>
-#include <map>
+#include <openssl/sha.h>
+#include <sys/stat.h>
 
-#include "base/json_writer.h"
+#include <algorithm>
+#include <array>
+#include <map>
+#include <sstream>
+
+#include "base/go_text.h"
+#include "base/hex.h"
 #include "base/strings.h"
 #include "config/flags.h"
 #include "io/posix_disk.h"
@@ -13,16 +19,35 @@
 namespace rq::setup {
 namespace {
 
-using Access = FileSet::Access;
-
-constexpr std::chrono::days kAuthorityLifetime{7300}, kNodeLifetime{825};  // Apple's clients accept no more
 constexpr std::size_t kFileBytesMax = std::size_t{64} << 20;
-constexpr std::string_view kHealthChecks = R"([{"username": "*", "perms": ["ready"]}])";
+constexpr std::string_view kLastNodeLine = "  last-node ";
 
 // Of "n12": 12.
 std::optional<unsigned> number_of(std::string_view name) {
   return name.starts_with('n') ? to_number<unsigned>(name.substr(1)) : std::nullopt;
 }
+
+Result<std::string> read_stored(const std::filesystem::path& path) {
+  io::PosixDisk disk;
+  return io::read_file(disk, std::filesystem::absolute(path), kFileBytesMax);
+}
+
+// The highest number that a node has ever had. In a directory without revisions, a deleted node may still be expected.
+Result<unsigned> last_number(const ClusterDirectory& directory, const Nodes& nodes) {
+  auto last = static_cast<unsigned>(nodes.front().options.bootstrap_expect);
+  RQ_TRY(std::vector<std::string> names, directory.list("."));
+  for (const Node& node : nodes) {
+    names.push_back(node.name);
+    RQ_TRY(const std::string revisions, directory.text_if_present(node.name + "/revisions"));
+    std::istringstream lines(revisions);
+    for (std::string line; std::getline(lines, line);)
+      if (line.starts_with(kLastNodeLine)) names.emplace_back(trimmed(line.substr(kLastNodeLine.size())));
+  }
+  for (const std::string& name : names) last = std::max(last, number_of(name).value_or(0));
+  return last;
+}
+
+}  // namespace
 
 std::vector<Host> hosts_of(const Nodes& nodes) {
   std::vector<Host> hosts;
@@ -30,27 +55,28 @@ std::vector<Host> hosts_of(const Nodes& nodes) {
   return hosts;
 }
 
-Result<std::vector<std::string>> list(const std::filesystem::path& directory) {
-  return io::PosixDisk().list(std::filesystem::absolute(directory));
-}
-
-bool listens_everywhere(const std::string& address) {
-  const std::string_view host = split_address(address).value_or(AddressParts()).host;
-  return host.empty() || host == "0.0.0.0" || host == "::";
-}
-
-Values joined_values(Values first, const Values& second) {
-  first.insert(second.begin(), second.end());
-  return first;
-}
-
-}  // namespace
-
 // ---- reading
 
 Result<std::string> ClusterDirectory::read(const std::string& name) const {
-  io::PosixDisk disk;
-  return io::read_file(disk, std::filesystem::absolute(path_ / name), kFileBytesMax);
+  const std::string* const pending = files_.find(name);
+  return pending != nullptr ? *pending : read_stored(path_ / name);
+}
+
+Result<std::string> ClusterDirectory::text_if_present(const std::string& name) const {
+  const Result<std::string> bytes = read(name);
+  if (!bytes) return bytes.error().code == Errc::NotFound ? std::string() : bytes;
+  Result<std::string> decoded = text::decode(*bytes);
+  if (!decoded) return fail(Errc::BadRequest, (path_ / name).string() + ": " + decoded.error().text());
+  return decoded;
+}
+
+Result<bool> ClusterDirectory::has(const std::string& name) const {
+  return io::PosixDisk().exists(std::filesystem::absolute(path_ / name));
+}
+
+Result<std::vector<std::string>> ClusterDirectory::list(const std::string& name) const {
+  const Result<std::vector<std::string>> names = io::PosixDisk().list(std::filesystem::absolute(path_ / name));
+  return !names && names.error().code == Errc::NotFound ? std::vector<std::string>() : names;
 }
 
 Result<Node> ClusterDirectory::read_node(const std::string& name) const {
@@ -67,10 +93,9 @@ Result<Node> ClusterDirectory::read_node(const std::string& name) const {
 }
 
 Result<Nodes> ClusterDirectory::read_nodes() const {
-  Result<std::vector<std::string>> names = list(path_);
-  if (!names && names.error().code != Errc::NotFound) return fail(names.error());
+  RQ_TRY(const std::vector<std::string> names, list("."));
   std::map<unsigned, Node> found;
-  for (const std::string& name : names.value_or(std::vector<std::string>())) {
+  for (const std::string& name : names) {
     const std::optional<unsigned> number = number_of(name);
     if (!number) continue;
     RQ_TRY(found[*number], read_node(name));
@@ -94,169 +119,83 @@ Result<std::string> ClusterDirectory::read_users(const Nodes& nodes) const {
   return users;
 }
 
-Result<tls::Issuer> ClusterDirectory::read_issuer() const {
-  return tls::Issuer::open(path_ / "ca.pem", path_ / "ca.key");
+Result<std::string> ClusterDirectory::unused_node_name(const Nodes& nodes) const {
+  RQ_TRY(const unsigned last, last_number(*this, nodes));
+  return "n" + std::to_string(last + 1);
 }
 
 // ---- writing
 
-Result<> ClusterDirectory::issue_certificate(const tls::Issuer& issuer, const Node& node) {
-  if (node.host.http.host != node.host.raft.host)
-    return fail(Errc::BadRequest, node.name + " advertises two different hosts; issue its certificate by hand");
-  RQ_TRY(tls::PemPair pem, issuer.issue(kNodeCommonName, node.host.http.host, now_, kNodeLifetime));
-  files_.put(node.name + "/node.pem", std::move(pem.certificate), Access::Public);
-  files_.put(node.name + "/node.key", std::move(pem.key));
+void ClusterDirectory::put(const std::string& name, std::string content) {
+  const std::filesystem::path file = std::filesystem::path(name).filename();
+  const bool is_public = !name.starts_with("passwords/") && (file == "ca.pem" || file == "node.pem");
+  files_.put(name, std::move(content), is_public ? FileSet::Access::Public : FileSet::Access::Secret);
+}
+
+void ClusterDirectory::put_users(const Nodes& nodes, const std::string& users) {
+  for (const Node& node : nodes) put(node.name + "/users.json", users);
+}
+
+Result<> ClusterDirectory::append(const std::string& name, const std::string& lines) {
+  RQ_TRY(const std::string text, text_if_present(name));
+  put(name, text + (text.empty() || text.ends_with('\n') ? "" : "\n") + lines);
   return {};
 }
 
-// Also those that people have added, such as the key of the history archive.
+// Also those that people have added.
 Result<> ClusterDirectory::copy_files(const std::string& from, const std::string& to) {
-  RQ_TRY(const std::vector<std::string> names, list(path_ / from));
+  RQ_TRY(const std::vector<std::string> names, list(from));
   for (const std::string& name : names) {
     if (std::error_code unreadable; std::filesystem::is_directory(path_ / from / name, unreadable)) continue;
     const std::string suffix = "/" + name;
     RQ_TRY(std::string content, read(from + suffix));
-    files_.put(to + suffix, std::move(content), name == "ca.pem" ? Access::Public : Access::Secret);
+    put(to + suffix, std::move(content));
   }
   return {};
 }
 
-// Writes `name` with the content of `source` and these values.
-Result<> ClusterDirectory::update(const std::string& name, const std::string& source, const Values& values) {
-  RQ_TRY(const std::string bytes, read(source));
+Result<> ClusterDirectory::update(const std::string& name, const Values& values) {
+  RQ_TRY(const std::string bytes, read(name));
   Result<std::string> content = text::decode(bytes);
   if (content) content = with_values(*content, values);
   if (!content)
-    return fail(Errc::BadRequest, "cannot update " + (path_ / source).string() + ": " + content.error().text());
-  files_.put(name, *std::move(content));
+    return fail(Errc::BadRequest, "cannot update " + (path_ / name).string() + ": " + content.error().text());
+  put(name, *std::move(content));
   return {};
 }
 
-// For a file that may have been moved to where it is used.
 Result<> ClusterDirectory::update_if_present(const std::string& name, const Values& values) {
-  const Result<> updated = update(name, name, values);
+  const Result<> updated = update(name, values);
   return !updated && updated.error().code == Errc::NotFound ? Result<>() : updated;
 }
 
-Result<Change> ClusterDirectory::commit_users(const std::string& users, Change change) {
-  for (const Node& node : change.nodes) files_.put(node.name + "/users.json", users);
-  RQ_CHECK(files_.commit());
-  return change;
+// Describes the file that the pending change replaces; empty if there is none.
+Result<std::string> ClusterDirectory::base_line(const std::string& node, const std::string& file) const {
+  struct stat stored {};
+  if (files_.find(node + "/" + file) == nullptr || ::stat((path_ / node / file).c_str(), &stored) != 0) return "";
+  RQ_TRY(const std::string content, read_stored(path_ / node / file));
+  const std::vector<unsigned char> bytes(content.begin(), content.end());
+  std::array<unsigned char, SHA256_DIGEST_LENGTH> digest{};
+  ::SHA256(bytes.data(), bytes.size(), digest.data());
+  return "  base " + file + " " + hex_of(std::string(digest.begin(), digest.end())) + " " +
+         std::to_string(stored.st_mtime) + "\n";
 }
 
-// ---- operations
-
-Result<Change> ClusterDirectory::create(const std::vector<Host>& hosts, const std::optional<History>& history) {
-  const Result<std::vector<std::string>> present = list(path_);
-  if (!present && present.error().code != Errc::NotFound) return fail(present.error());
-  if (present && !present->empty())
-    return fail(Errc::AlreadyExists, path_.string() + " is not empty, and nothing is overwritten; choose another -o, " +
-                                         "or use -add-node, -renew, -add-user or -remove-user");
-
-  // doctor checks a running node as the joining user, the only one whose password is in the file.
-  std::vector<NewUser> wanted = {{.name = "admin", .permissions = {"all"}},
-                                 {.name = "app", .permissions = {"query", "execute"}},
-                                 {.name = "prometheus", .permissions = {"status"}},
-                                 {.name = kJoinUser, .permissions = {"join", "status"}, .joins = true}};
-  std::string users(kHealthChecks);
-  std::map<std::string, std::string> passwords;
-  for (NewUser& user : wanted) {
-    RQ_TRY(user.password, random_password());
-    RQ_TRY(users, with_user(users, user));
-    passwords[user.name] = user.password;
-    if (!user.joins) files_.put("passwords/" + user.name, user.password + "\n");
-  }
-
-  RQ_TRY(const std::string unique, random_password());
-  RQ_TRY(const auto issuer, tls::Issuer::create("rqlite CA " + unique.substr(0, 8), now_, kAuthorityLifetime));
-  RQ_TRY(const tls::PemPair authority, issuer.pem());
-  files_.put("ca.pem", authority.certificate, Access::Public);
-  files_.put("ca.key", authority.key);
-  RQ_TRY(std::string admin, with_values(admin_template(passwords["admin"]), admin_values(hosts)));
-  files_.put("admin.toml", std::move(admin));
-  RQ_TRY(std::string prometheus, with_values(prometheus_template(), prometheus_values(hosts)));
-  files_.put("prometheus.yml", std::move(prometheus));
-
-  Change change{.password = passwords["app"]};
-  for (const Host& host : hosts) {
-    const Node& node = change.nodes.emplace_back(Node{"n" + std::to_string(change.nodes.size() + 1), host});
-    const Values values = joined_values(node_values(node.name, host), cluster_values(hosts));
-    RQ_TRY(std::string settings, with_values(node_template(history.has_value()), values));
-    files_.put(node.name + "/rqlited.toml", std::move(settings));
-    files_.put(node.name + "/ca.pem", authority.certificate, Access::Public);
-    RQ_CHECK(issue_certificate(issuer, node));
-    if (history) files_.put(node.name + "/history.json", history->file);
-    if (!history || history->directory.empty()) continue;
-    RQ_TRY(std::string service, service_settings(history->directory));
-    files_.put(node.name + "/service.conf", std::move(service), Access::Public);
-  }
-  return commit_users(users, std::move(change));
-}
-
-Result<Change> ClusterDirectory::add_node(const Host& host, const std::string& replaced) {
-  RQ_TRY(Nodes nodes, read_nodes());
-  RQ_TRY(const std::string users, read_users(nodes));
-  RQ_TRY(const tls::Issuer issuer, read_issuer());
-  const std::string model = replaced.empty() ? nodes.front().name : replaced;
-  const Node added{replaced.empty() ? "n" + std::to_string(number_of(nodes.back().name).value_or(0) + 1) : replaced,
-                   host};
-  const auto old = std::ranges::find(nodes, replaced, &Node::name);
-  if (!replaced.empty() && old == nodes.end())
-    return fail(Errc::BadRequest,
-                "there is no node " + config::go_quoted(replaced) + "; give an ID, such as " + nodes.back().name);
-  if (!replaced.empty() && nodes.size() < 3)
-    return fail(Errc::BadRequest, "without " + replaced + " there is no quorum from which the new node could get the " +
-                                      "data; see docs/recovery.md");
-  const config::Options options = (replaced.empty() ? nodes.front() : *old).options;  // of the model
-  (replaced.empty() ? nodes.emplace_back() : *old) = added;
-  const std::vector<Host> hosts = hosts_of(nodes);
-  RQ_CHECK(check_hosts(hosts));
-
-  RQ_CHECK(copy_files(model, added.name));
-  RQ_CHECK(issue_certificate(issuer, added));
-  Values own = joined_values(node_values(added.name, host), cluster_values(hosts));
-  // If the model listens on one interface only, so does the new node.
-  if (!listens_everywhere(options.http_addr)) own["http-addr"] = own["http-adv-addr"];
-  if (!listens_everywhere(options.raft_addr)) own["raft-addr"] = own["raft-adv-addr"];
-  if (replaced.empty() && options.raft_avoid_leader) own["raft-avoid-leader"] = "false";
-  RQ_CHECK(update(added.name + "/rqlited.toml", model + "/rqlited.toml", own));
+Result<> ClusterDirectory::commit(const Nodes& nodes, const std::string& description) {
+  RQ_TRY(const std::string id, random_password());
+  RQ_TRY(const unsigned last, last_number(*this, nodes));
+  const std::string head = "revision " + id + " " + rfc3339_text(std::chrono::floor<std::chrono::seconds>(now_)) + " " +
+                           description + "\n" + std::string(kLastNodeLine) + "n" + std::to_string(last) + "\n";
   for (const Node& node : nodes) {
-    const std::string file = node.name + "/rqlited.toml";
-    if (node.name != added.name) RQ_CHECK(update(file, file, cluster_values(hosts)));
+    std::string revision = head;
+    RQ_TRY(const std::vector<std::string> files, list(node.name));
+    for (const std::string& file : files) {
+      RQ_TRY(const std::string line, base_line(node.name, file));
+      revision += line;
+    }
+    RQ_CHECK(append(node.name + "/revisions", revision));
   }
-  RQ_CHECK(update_if_present("admin.toml", admin_values(hosts)));
-  RQ_CHECK(update_if_present("prometheus.yml", prometheus_values(hosts)));
-  return commit_users(users, {.nodes = std::move(nodes), .added = added.name});
-}
-
-Result<Change> ClusterDirectory::renew_certificates() {
-  RQ_TRY(Nodes nodes, read_nodes());
-  RQ_TRY(const tls::Issuer issuer, read_issuer());
-  for (const Node& node : nodes) RQ_CHECK(issue_certificate(issuer, node));
-  RQ_CHECK(files_.commit());
-  return Change{.nodes = std::move(nodes)};
-}
-
-Result<Change> ClusterDirectory::add_user(const std::string& name, const std::vector<std::string>& permissions) {
-  RQ_TRY(Nodes nodes, read_nodes());
-  RQ_TRY(std::string users, read_users(nodes));
-  RQ_TRY(std::string password, random_password());
-  RQ_TRY(users, with_user(users, {.name = name, .password = password, .permissions = permissions}));
-  files_.put("passwords/" + name, password + "\n");
-  if (name == "admin") RQ_CHECK(update_if_present("admin.toml", {{"password", json_string(password)}}));
-  return commit_users(users, {.nodes = std::move(nodes), .password = std::move(password)});
-}
-
-Result<Change> ClusterDirectory::remove_user(const std::string& name) {
-  RQ_TRY(Nodes nodes, read_nodes());
-  for (const Node& node : nodes)
-    if (node.options.join_as == name) return fail(Errc::BadRequest, "the nodes need the user " + name + " to join");
-  RQ_TRY(std::string users, read_users(nodes));
-  RQ_TRY(users, without_user(users, name));
-  RQ_TRY(Change change, commit_users(users, {.nodes = std::move(nodes)}));
-  std::error_code ignored;  // that password is useless now
-  if (name.find('/') == std::string::npos) std::filesystem::remove(path_ / "passwords" / name, ignored);
-  return change;
+  return files_.commit();
 }
 
 }  // namespace rq::setup

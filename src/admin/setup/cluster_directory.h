@@ -1,12 +1,11 @@
-// ClusterDirectory: what `rqlited init` does to the directory with a cluster's configuration (docs/setup.md). It uses
-// no network. The files are its only state, so people may edit them.
+// ClusterDirectory: the files of a cluster's configuration (docs/setup.md), and one change to them. The files are the
+// only state, so people may edit them.
 //
-// One thread. An operation that fails changes nothing, except as setup/file_set.h says.
+// One thread. Nothing is written before commit(), which is as atomic as setup/file_set.h says.
 #pragma once
 
 #include <filesystem>
 #include <functional>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -16,28 +15,16 @@
 #include "setup/file_set.h"
 #include "setup/hosts.h"
 #include "setup/templates.h"
-#include "tls/issuer.h"
 
 namespace rq::setup {
 
 struct Node {
   std::string name;  // of its directory
   Host host;
-  config::Options options;  // from its file; the defaults if that is still to be written
+  config::Options options;  // from its file, or from the one that it will be a copy of
 };
 using Nodes = std::vector<Node>;
-
-struct History {
-  std::string file;       // the content
-  std::string directory;  // of the archive; empty for an object store
-};
-
-// The result of an operation.
-struct Change {
-  Nodes nodes;           // all
-  std::string password;  // of a new user
-  std::string added;     // the name of a new or replaced node
-};
+std::vector<Host> hosts_of(const Nodes& nodes);
 
 class ClusterDirectory {
  public:
@@ -45,24 +32,33 @@ class ClusterDirectory {
   ClusterDirectory(std::filesystem::path path, WallTime now, std::function<void(config::FlagSet&)> more_flags)
       : path_(std::move(path)), now_(now), more_flags_(std::move(more_flags)), files_(path_) {}
 
-  // Call one of these, once.
-  Result<Change> create(const std::vector<Host>& hosts, const std::optional<History>& history);  // the user is `app`
-  Result<Change> add_node(const Host& host, const std::string& replaced);  // `replaced` may be empty
-  Result<Change> renew_certificates();
-  Result<Change> add_user(const std::string& name, const std::vector<std::string>& permissions);
-  Result<Change> remove_user(const std::string& name);
+  [[nodiscard]] const std::filesystem::path& path() const { return path_; }
+  [[nodiscard]] WallTime now() const { return now_; }
+
+  // These see the pending change. In the last, a missing file is empty.
+  [[nodiscard]] Result<std::string> read(const std::string& name) const;
+  [[nodiscard]] Result<std::string> read_users(const Nodes& nodes) const;
+  [[nodiscard]] Result<std::string> text_if_present(const std::string& name) const;
+  // These do not.
+  [[nodiscard]] Result<bool> has(const std::string& name) const;
+  [[nodiscard]] Result<std::vector<std::string>> list(const std::string& name) const;  // empty if it is missing
+  [[nodiscard]] Result<Nodes> read_nodes() const;                                      // at least one
+  [[nodiscard]] Result<std::string> unused_node_name(const Nodes& nodes) const;
+
+  void put(const std::string& name, std::string content);
+  void put_users(const Nodes& nodes, const std::string& users);
+  void remove(const std::string& name) { files_.remove(name); }
+  Result<> append(const std::string& name, const std::string& lines);
+  Result<> copy_files(const std::string& from, const std::string& to);
+  Result<> update(const std::string& name, const Values& values);
+  Result<> update_if_present(const std::string& name, const Values& values);  // it may be where it is used instead
+
+  // Also records the change in each node's `revisions` (docs/design/0030-cluster-setup.md#revisions).
+  Result<> commit(const Nodes& nodes, const std::string& description);
 
  private:
-  [[nodiscard]] Result<std::string> read(const std::string& name) const;
   [[nodiscard]] Result<Node> read_node(const std::string& name) const;
-  [[nodiscard]] Result<Nodes> read_nodes() const;
-  [[nodiscard]] Result<std::string> read_users(const Nodes& nodes) const;
-  [[nodiscard]] Result<tls::Issuer> read_issuer() const;
-  Result<> issue_certificate(const tls::Issuer& issuer, const Node& node);
-  Result<> copy_files(const std::string& from, const std::string& to);
-  Result<> update(const std::string& name, const std::string& source, const Values& values);
-  Result<> update_if_present(const std::string& name, const Values& values);
-  Result<Change> commit_users(const std::string& users, Change change);
+  [[nodiscard]] Result<std::string> base_line(const std::string& node, const std::string& file) const;
 
   const std::filesystem::path path_;
   const WallTime now_;

@@ -52,6 +52,13 @@ void FileSet::put(const std::string& name, std::string content, Access access) {
   files_.insert_or_assign(directory_ / name, File{std::move(content), access});
 }
 
+const std::string* FileSet::find(const std::string& name) const {
+  const auto found = files_.find(directory_ / name);
+  return found == files_.end() ? nullptr : &found->second.content;
+}
+
+void FileSet::remove(const std::string& name) { files_.erase(removed_.emplace_back(directory_ / name)); }
+
 Result<> FileSet::write_temporary_files(std::vector<fs::path>& created) const {
   for (const auto& [path, file] : files_) {
     RQ_CHECK(make_directories(path.parent_path(), created));
@@ -72,6 +79,12 @@ Result<> FileSet::commit() const {
   io::PosixDisk disk;
   for (const auto& [path, file] : files_) RQ_CHECK(disk.rename(temporary_name(path), path));
   for (const fs::path& path : created) RQ_CHECK(disk.sync_dir(fs::absolute(path).parent_path()));
+  for (const fs::path& path : removed_) {
+    std::error_code failed;
+    const std::uintmax_t count = fs::remove_all(path, failed);
+    if (failed) return fail(Errc::Io, "cannot delete " + path.string() + ": " + lower_case(failed.message()));
+    if (count > 0) RQ_CHECK(disk.sync_dir(fs::absolute(path).parent_path()));
+  }
   return {};
 }
 

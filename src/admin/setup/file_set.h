@@ -21,6 +21,8 @@ class FileSet {
   explicit FileSet(std::filesystem::path directory) : directory_(std::move(directory)) {}
   // It replaces a file of that name, which is relative to the directory.
   void put(const std::string& name, std::string content, Access access = Access::Secret);
+  [[nodiscard]] const std::string* find(const std::string& name) const;  // what was put, or null
+  void remove(const std::string& name);  // a file or a directory, after all others have been written
   Result<> commit() const;
 
  private:
@@ -33,6 +35,7 @@ class FileSet {
 
   std::filesystem::path directory_;
   std::map<std::filesystem::path, File> files_;
+  std::vector<std::filesystem::path> removed_;
 };
 
 }  // namespace rq::setup

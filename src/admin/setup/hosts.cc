@@ -87,6 +87,15 @@ Result<> check_hosts(const std::vector<Host>& hosts) {
   return {};
 }
 
+Result<std::string> parse_certificate_name(std::string_view text) {
+  std::string name = lower_case(text);
+  if (std::optional<std::string> address = ip_address(std::string(trimmed(name, "[]")))) return *std::move(address);
+  if (name.ends_with('.')) name.pop_back();
+  if (is_host_name(name.substr(name.starts_with("*.") ? 2 : 0))) return name;
+  return fail(Errc::BadRequest,
+              "invalid name " + config::go_quoted(text) + ": give a host name or an IP address, without a port");
+}
+
 // On Debian a machine's own name is a loopback address, and behind NAT its address is not its own.
 Address listen_address(const Address& address) {
   return is_loopback_host(address.host) ? address : Address{"0.0.0.0", address.port};

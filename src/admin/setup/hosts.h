@@ -21,6 +21,9 @@ Result<std::vector<Host>> parse_hosts(std::string_view list);  // separated by c
 // Fails if two would share a port, or if some could not reach the others.
 Result<> check_hosts(const std::vector<Host>& hosts);
 
+// A host name, which may begin with "*.", or an IP address, in its canonical form.
+Result<std::string> parse_certificate_name(std::string_view text);
+
 // Where to listen for connections to `address`.
 Address listen_address(const Address& address);
 

@@ -17,8 +17,14 @@ std::string address_list(const std::vector<Host>& hosts, Address Host::*port, st
 
 }  // namespace
 
-std::string node_template(bool has_history) {
-  const std::string text = R"(# The keys are the flags of `rqlited -h`. Paths are relative to this file.
+std::string alert_rules() {
+  return
+#include "alert_rules.inc"
+      ;
+}
+
+std::string node_template() {
+  return R"(# The keys are the flags of `rqlited -h`. Paths are relative to this file.
 data-dir = "/var/lib/rqlite/data"
 node-id =
 http-addr =
@@ -30,14 +36,17 @@ bootstrap-expect =
 # Set this on a machine that is too small to be the leader.
 raft-avoid-leader = false
 
+# Report missing backups, and do not serve an empty database over existing ones.
+production = true
 fk = true
 write-timeout = "30s"
 # Set this if the machine also runs other applications.
 # memory-limit = "2GiB"
 
 auth = "users.json"
-join-as = ")" + std::string(kJoinUser) +
-                           R"("
+join-as = ")" +
+         std::string(kJoinUser) +
+         R"("
 http-cert = "node.pem"
 http-key = "node.key"
 node-cert = "node.pem"
@@ -45,8 +54,7 @@ node-key = "node.key"
 node-ca-cert = "ca.pem"
 node-verify-client = true
 node-verify-common-name = ")" +
-                           kNodeCommonName + "\"\n";
-  return has_history ? text + "\nhistory = \"history.json\"\nhistory-verify-int = \"24h\"\n" : text;
+         kNodeCommonName + "\"\n";
 }
 
 std::string admin_template(const std::string& password) {
@@ -63,6 +71,7 @@ password = )" +
 
 std::string prometheus_template() {
   return R"(# Paths are relative to Prometheus's configuration file.
+rule_files: [alerts.yml]
 scrape_configs:
   - job_name: rqlite
     scheme: https

@@ -13,11 +13,16 @@ namespace rq::setup {
 
 inline constexpr const char* kNodeCommonName = "rqlite-node";
 inline constexpr const char* kJoinUser = "nodes";
+inline constexpr const char* kArchiveFile = "history.json";
+inline constexpr const char* kArchiveKeyFile = "history.key";
+inline constexpr const char* kArchiveCredentialsFile = "history-credentials.json";
+inline constexpr const char* kConfigDirectoryVariable = "RQLITE_CONFIG_DIR";  // with which the first names the others
 
 using Values = std::map<std::string, std::string>;  // by key, in the syntax of the file
 
+std::string alert_rules();  // examples/monitoring/alerts.yml
 // These three lack the values below.
-std::string node_template(bool has_history);
+std::string node_template();
 std::string admin_template(const std::string& password);
 std::string prometheus_template();
 

@@ -7,7 +7,6 @@
 #include <array>
 #include <memory>
 
-#include "auth/credentials.h"
 #include "base/hex.h"
 #include "base/json_reader.h"
 #include "base/json_writer.h"
@@ -32,9 +31,20 @@ Result<std::string> hash_of(const std::string& password) {
   return std::string(hash);
 }
 
-bool is_user_name(const std::string& name) {
-  return !name.empty() && name.size() <= kUserNameMax && name.front() != '.' && name.front() != '-' &&
-         lower_case(name).find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789._-") == std::string::npos;
+bool is_entry_of(const JsonValue& entry, std::string_view user) {
+  return std::ranges::any_of(entry.fields(), [user](const JsonField& field) {
+    return equal_but_case(field.name, "username") && field.value.text() == user;
+  });
+}
+
+std::string entry_with(const JsonValue& entry, const std::vector<auth::Password>& passwords) {
+  constexpr std::array kKeys = {"password", "password_hash", "secondary_password", "secondary_password_hash"};
+  JsonObject out;
+  for (const JsonField& field : entry.fields())
+    if (std::ranges::count(kKeys, lower_case(field.name)) == 0) out.raw(field.name, field.value.json());
+  for (std::size_t i = 0; i < passwords.size(); ++i)
+    out.text_if_any(kKeys.at(2 * i), passwords[i].text).text_if_any(kKeys.at((2 * i) + 1), passwords[i].hash);
+  return out.json();
 }
 
 // As JSON, without those of the user `except`.
@@ -42,12 +52,9 @@ Result<std::vector<std::string>> entries_of(std::string_view file, std::string_v
   RQ_TRY(const std::string text, text::decode(file));
   const JsonDocument document(text);
   if (!document.is_array()) return fail(Errc::BadRequest, "the users file is not one JSON array");
-  const auto names_it = [except](const JsonField& field) {
-    return equal_but_case(field.name, "username") && field.value.text() == except;
-  };
   std::vector<std::string> entries;
   for (const JsonValue& entry : document.elements())
-    if (std::ranges::none_of(entry.fields(), names_it)) entries.push_back(entry.json());
+    if (!is_entry_of(entry, except)) entries.push_back(entry.json());
   return entries;
 }
 
@@ -59,6 +66,18 @@ Result<std::string> random_password() {
   std::array<char, 16> bytes{};
   if (::getentropy(bytes.data(), bytes.size()) != 0) return fail(Errc::Internal, "the system has no random numbers");
   return hex_of({bytes.data(), bytes.size()});
+}
+
+Result<auth::Password> new_password() {
+  auth::Password password;
+  RQ_TRY(password.text, random_password());
+  RQ_TRY(password.hash, hash_of(password.text));
+  return password;
+}
+
+bool is_user_name(const std::string& name) {
+  return !name.empty() && name.size() <= kUserNameMax && name.front() != '.' && name.front() != '-' &&
+         lower_case(name).find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789._-") == std::string::npos;
 }
 
 Result<std::string> with_user(std::string_view file, const NewUser& user) {
@@ -90,6 +109,23 @@ Result<std::string> without_user(std::string_view file, const std::string& name)
   RQ_TRY(const auth::CredentialStore users, auth::CredentialStore::parse(file));
   if (users.find(name) == nullptr) return fail(Errc::BadRequest, "there is no user " + config::go_quoted(name));
   RQ_TRY(const std::vector<std::string> entries, entries_of(file, name));
+  return file_of(entries);
+}
+
+Result<std::vector<auth::Password>> passwords_of(std::string_view file, const std::string& name) {
+  RQ_TRY(const auth::CredentialStore users, auth::CredentialStore::parse(file));
+  const auth::User* const user = users.find(name);
+  if (user == nullptr) return fail(Errc::BadRequest, "there is no user " + config::go_quoted(name));
+  return user->passwords;
+}
+
+Result<std::string> with_passwords(std::string_view file, const std::string& name,
+                                   const std::vector<auth::Password>& passwords) {
+  RQ_TRY(std::vector<std::string> entries, entries_of(file, name));
+  RQ_TRY(const std::string text, text::decode(file));
+  const JsonDocument document(text);
+  for (const JsonValue& entry : document.elements())
+    if (is_entry_of(entry, name)) entries.push_back(entry_with(entry, passwords));
   return file_of(entries);
 }
 

@@ -2,30 +2,33 @@
 #include <algorithm>
 #include <array>
 #include <cstdio>
-#include <cstdlib>
 #include <filesystem>
-#include <set>
 
 #include "app/rqlited/commands.h"
+#include "app/rqlited/init_archive.h"
 #include "app/rqlited/parts.h"
-#include "archive/config.h"
+#include "base/database_name.h"
 #include "base/strings.h"
 #include "discovery/leader_key.h"
-#include "io/posix_disk.h"
-#include "setup/cluster_directory.h"
+#include "setup/operations.h"
 
 namespace rq::app {
 namespace {
 
-constexpr const char* kInitUsage = R"(Usage: rqlited init -o DIR -hosts HOST,HOST,HOST [-history FILE]
-       rqlited init -o DIR -add-node HOST [-replace ID]
-       rqlited init -o DIR -renew
+constexpr const char* kInitUsage = R"(Usage: rqlited init -o DIR -hosts HOST,HOST,HOST [-history FILE] [-names LIST]
+       rqlited init -o DIR -history FILE
+       rqlited init -o DIR -add-node HOST [-replace ID | -read-replica] [-names LIST]
+       rqlited init -o DIR -remove-node ID
+       rqlited init -o DIR -renew [-names LIST] [-drop-names LIST]
+       rqlited init -o DIR -rotate ca,nodes
+       rqlited init -o DIR -continue
+       rqlited init -o DIR -recreate
        rqlited init -o DIR -add-user NAME [-perms LIST]
        rqlited init -o DIR -remove-user NAME
 
 Write the configuration, certificates and users of a cluster into DIR, or update them there, and print the commands that
 install them. No machine is contacted. A HOST is a name or an address, and may end in :HTTP_PORT (4001 by default).
-Raft uses the next port.
+Raft uses the next port. To change the users of a running cluster, prefer the shell's .user and .token commands.
 
 Exit status: 0 on success, 1 on failure, 2 for a usage error.
 
@@ -33,39 +36,45 @@ Flags:
 )";
 
 struct InitFlags {
-  std::string directory, hosts, history, add_node, replace, add_user, permissions = "query,execute", remove_user;
-  bool renew = false;
+  std::string directory, hosts, history, add_node, replace, remove_node, rotate;
+  std::string add_user, permissions = "query,execute", remove_user;
+  setup::NameChanges names;
+  bool read_replica = false, renew = false, next_step = false, recreate = false;
 };
 
 void declare_init(config::FlagSet& flags, InitFlags& out) {
   flags.path("o", out.directory, "Directory of the cluster's files. With -hosts, it must be new or empty");
-  flags.list("hosts", out.hosts, "Create a cluster on these machines");
-  flags.path("history", out.history, "With -hosts: JSON file of the archive for point-in-time recovery");
-  flags.text("add-node", out.add_node, "Add a node on this machine");
-  flags.text("replace", out.replace, "With -add-node: it takes the place of the node with this ID, such as n3");
-  flags.boolean("renew", out.renew, "Replace the certificates and keys of all nodes");
-  flags.text("add-user", out.add_user, "Add this user, with a random password");
+  flags.list("hosts", out.hosts, "Create a cluster on the given hosts");
+  flags.path("history", out.history, "JSON file of the archive for point-in-time recovery. Its secrets are copied");
+  flags.list("names", out.names.added, "Further names or addresses for the certificates: NAME, or ID=NAME for one");
+  flags.list("drop-names", out.names.dropped, "With -renew: names to remove from the certificates");
+  flags.text("add-node", out.add_node, "Add a node on the given host");
+  flags.text("replace", out.replace, "With -add-node: ID of the node that it replaces, such as n3. Revokes its key");
+  flags.boolean("read-replica", out.read_replica, "With -add-node: the node does not vote");
+  flags.text("remove-node", out.remove_node, "Delete the directory of the node with the given ID, and revoke its key");
+  flags.boolean("renew", out.renew, "Replace the certificates and keys of all nodes, keeping their names");
+  flags.list("rotate", out.rotate,
+             "Begin to replace the certificate authority (ca), the nodes' password (nodes), or both");
+  flags.boolean("continue", out.next_step, "Write the next step of -renew, -rotate or -recreate");
+  flags.boolean("recreate", out.recreate, "Complete a DIR that has only the output of `rqlite-install --export`");
+  flags.text("add-user", out.add_user, "Add the given user to the users file, with a random password");
   flags.list("perms", out.permissions, "With -add-user: its permissions");
-  flags.text("remove-user", out.remove_user, "Remove this user");
+  flags.text("remove-user", out.remove_user, "Remove the given user from the users file");
 }
 
-// Empty if the flags ask for exactly one operation.
-std::string init_usage_error(const config::FlagSet& flags, const InitFlags& given) {
-  if (!flags.repeated().empty()) return "-" + flags.repeated() + " is given twice";
-  if (!flags.rest().empty())
-    return "unexpected argument " + config::go_quoted(flags.rest()[0]) + "; separate a list by commas, without spaces";
-  constexpr std::array kOperations = {"hosts", "add-node", "add-user", "remove-user"};
-  const auto count = std::ranges::count_if(kOperations, [&flags](const char* name) { return flags.given(name); });
-  if (count + (given.renew ? 1 : 0) != 1) return "give one of -hosts, -add-node, -renew, -add-user and -remove-user";
-  if (given.directory.empty()) return "missing -o, the directory of the cluster's files";
-  for (const auto& [option, operation] :
-       {std::pair("history", "hosts"), std::pair("replace", "add-node"), std::pair("perms", "add-user")}) {
-    if (!flags.given(option)) continue;
-    if (!flags.given(operation)) return std::string("-") + option + " requires -" + operation;
-    if (std::string_view(option) != "perms" && flags.all().at(option).is_default())
-      return std::string("-") + option + " is empty";
+// The database for the URL of a user; empty for `main`.
+std::string database_for(const std::vector<std::string_view>& permissions) {
+  std::string first;
+  for (const std::string_view permission : permissions) {
+    const std::size_t at = permission.find('@');
+    const std::string_view kind = permission.substr(0, at);
+    if (kind != "query" && kind != "execute" && kind != "read" && kind != "all") continue;
+    std::string_view database = at == std::string_view::npos ? kMainDatabase : permission.substr(at + 1);
+    database = database.substr(0, database.find(':'));
+    if (database == kMainDatabase) return {};
+    if (first.empty() && is_database_name(database)) first = database;
   }
-  return {};
+  return first;
 }
 
 class Init {
@@ -75,21 +84,35 @@ class Init {
 
   // Each returns the next steps.
   Result<std::string> create();
+  Result<std::string> set_archive();
   Result<std::string> add_node();
+  Result<std::string> remove_node();
   Result<std::string> renew();
+  Result<std::string> rotate();
+  Result<std::string> next_step();
+  Result<std::string> recreate();
   Result<std::string> add_user();
   Result<std::string> remove_user();
 
  private:
-  Result<setup::History> read_history(std::string& steps) const;
+  Result<setup::Change> commit(Result<setup::Change> change, const std::string& description) {
+    if (change) RQ_CHECK(cluster_.commit(change->nodes, description));
+    return change;
+  }
+  Result<std::string> put_archive(const setup::Nodes& nodes);
   [[nodiscard]] std::string path(const std::string& name) const {
     return discovery::shell_word((std::filesystem::path(flags_.directory) / name).string());
+  }
+  [[nodiscard]] std::string command(const std::string& flags) const {
+    return "  rqlited init -o " + discovery::shell_word(flags_.directory) + " " + flags + "\n";
   }
   [[nodiscard]] std::string install(const setup::Nodes& nodes) const;
   [[nodiscard]] std::string install_all(const setup::Nodes& nodes) const {
     return "Install the files on every machine. The nodes keep running:\n" + install(nodes);
   }
-  static std::string url(const setup::Change& change, const std::string& user);
+  [[nodiscard]] std::string rotation_steps(const setup::Change& change) const;
+  [[nodiscard]] std::string old_machine_steps(const setup::Change& change) const;
+  static std::string url(const setup::Change& change, const std::string& user, const std::string& database = {});
 
   const InitFlags flags_;
   const std::vector<std::unique_ptr<Part>> parts_ = make_parts();
@@ -103,78 +126,160 @@ std::string Init::install(const setup::Nodes& nodes) const {
   return lines;
 }
 
-std::string Init::url(const setup::Change& change, const std::string& user) {
+std::string Init::url(const setup::Change& change, const std::string& user, const std::string& database) {
   std::vector<std::string> addresses;
   for (const setup::Node& node : change.nodes) addresses.push_back(to_string(node.host.http));
-  return "  rqlites://" + user + ":" + change.password + "@" + joined(addresses, ",") + "/?ca=ca.pem\n";
+  return "  rqlites://" + user + ":" + change.password + "@" + joined(addresses, ",") + "/" + database + "?ca=ca.pem\n";
 }
 
-// Adds what the machines will need to `steps`.
-Result<setup::History> Init::read_history(std::string& steps) const {
-  io::PosixDisk disk;
-  RQ_TRY(std::string file, io::read_file(disk, std::filesystem::absolute(flags_.history), std::size_t{1} << 20));
-  std::set<std::string> variables;
-  const auto parsed = archive::parse_history_config(file, [&variables](const char* name) {
-    variables.insert(name);
-    const char* const value = std::getenv(name);  // NOLINT(concurrency-mt-unsafe): there is one thread
-    return value != nullptr ? value : "unset";
-  });
-  if (!parsed) return fail(Errc::BadRequest, flags_.history + " is not valid for -history: " + parsed.error().text());
-  if (!parsed->key_file.empty() && !parsed->key_file.starts_with('/'))
-    return fail(Errc::BadRequest, "key_file must be an absolute path, such as /etc/rqlite/history.key");
-  const std::string directory = parsed->target.type == "file" ? parsed->target.options.at("dir") : "";
-  if (!variables.empty()) steps += "  Set " + joined(variables) + " in /etc/default/rqlited.\n";
-  if (!parsed->key_file.empty()) steps += "  Provide " + parsed->key_file + ", readable by the user rqlite.\n";
-  if (!directory.empty()) steps += "  Mount the shared directory " + directory + ", writable by the user rqlite.\n";
-  if (!steps.empty()) steps.insert(0, "First, for the archive, on every machine:\n");
-  return setup::History{std::move(file), directory};
+std::string Init::rotation_steps(const setup::Change& change) const {
+  constexpr std::array kEffects = {"also accept the new", "use the new", "refuse the old"};
+  const int step = change.rotation.step;
+  std::string steps = "Wrote step " + std::to_string(step) + " of 3: the nodes " +
+                      kEffects.at(static_cast<std::size_t>(step - 1)) + " secrets. " + install_all(change.nodes);
+  if (change.rotation.authority && step != 2)
+    steps += "Give all applications and Prometheus " + path("ca.pem") + ", which now has " +
+             (step == 1 ? "both authorities. The next step locks out those that lack it.\n" : "only the new one.\n");
+  return step == 3 ? steps : steps + "Only then, continue:\n" + command("-continue");
+}
+
+std::string Init::old_machine_steps(const setup::Change& change) const {
+  return std::string(change.revoked ? "The nodes then refuse the old machine's key."
+                                    : "The old machine's key is NOT revoked: its certificate was not from this CA.") +
+         " Erase its disk. If you cannot, see security.md in the manual, and run:\n" + command("-rotate ca,nodes");
+}
+
+Result<std::string> Init::put_archive(const setup::Nodes& nodes) {
+  RQ_TRY(const PackedArchive packed, pack_archive(flags_.history, cluster_));
+  RQ_CHECK(setup::set_archive(cluster_, nodes, packed.archive));
+  return packed.steps;
 }
 
 Result<std::string> Init::create() {
   RQ_TRY(const std::vector<setup::Host> hosts, setup::parse_hosts(flags_.hosts));
-  std::string steps;
-  std::optional<setup::History> history;
-  if (!flags_.history.empty()) {
-    RQ_TRY(history, read_history(steps));
-  }
-  RQ_TRY(const setup::Change change, cluster_.create(hosts, history));
+  RQ_TRY(const setup::Change change, setup::create(cluster_, hosts, flags_.names));
+  RQ_TRY(std::string steps, flags_.history.empty() ? std::string() : put_archive(change.nodes));
+  RQ_CHECK(cluster_.commit(change.nodes, "-hosts"));
   steps += "Install and start the nodes, on machines that have the Debian package:\n" + install(change.nodes);
   steps += "Check the cluster:\n  ssh " + hosts.front().http.host +
            " sudo -u rqlite rqlited doctor -config /etc/rqlite/rqlited.toml\n";
   steps += "Open the shell as the administrator:\n  rqlite --profile " + path("admin.toml") + "\n";
   steps += "Give the application " + path("ca.pem") + " and this URL:\n" + url(change, "app");
-  steps += "Add " + path("prometheus.yml") + " to Prometheus.\n";
-  if (!history) steps += "There are no backups yet: see backup.md or point-in-time-recovery.md in the manual.\n";
+  steps += "Add " + path("prometheus.yml") + " to Prometheus, with alerts.yml, ca.pem and passwords/prometheus.\n";
+  if (flags_.history.empty()) steps += "There are no backups yet: add -history FILE, or see backup.md in the manual.\n";
   if (hosts.size() < 3) steps += "With fewer than three nodes, there is no automatic failover.\n";
   return "Wrote " + flags_.directory + ". Keep it private and backed up: it has the CA's key and all passwords.\n" +
          steps;
 }
 
+Result<std::string> Init::set_archive() {
+  RQ_TRY(const setup::Nodes nodes, cluster_.read_nodes());
+  RQ_TRY(const std::string steps, put_archive(nodes));
+  RQ_CHECK(cluster_.commit(nodes, "-history"));
+  return "Wrote " + path(setup::kArchiveFile) + ".\n" + steps + install_all(nodes) +
+         "Then restart the nodes one at a time.\n";
+}
+
 Result<std::string> Init::add_node() {
   RQ_TRY(const setup::Host host, setup::parse_host(trimmed(flags_.add_node)));
-  RQ_TRY(setup::Change change, cluster_.add_node(host, flags_.replace));
+  const setup::NewNode wanted{host, flags_.replace, flags_.read_replica, flags_.names};
+  RQ_TRY(setup::Change change, commit(setup::add_node(cluster_, wanted), "-add-node " + host.http.host));
   std::erase_if(change.nodes, [&change](const setup::Node& node) { return node.name == change.added; });
   const std::string stop = flags_.replace.empty() ? "" : "Make sure that the old " + change.added + " is stopped. ";
   return "Wrote " + path(change.added) + ". " + stop + "Install and start it:\n" + install({{change.added, host}}) +
          "Give the other nodes its address. They keep running:\n" + install(change.nodes) + "Add " +
-         to_string(host.http) + " to the URLs of the applications, and reload " + path("prometheus.yml") + ".\n";
+         to_string(host.http) + " to the URLs of the applications, and reload " + path("prometheus.yml") + ".\n" +
+         (flags_.replace.empty() ? "" : old_machine_steps(change));
+}
+
+Result<std::string> Init::remove_node() {
+  const std::string& id = flags_.remove_node;
+  RQ_TRY(const setup::Change change, commit(setup::remove_node(cluster_, id), "-remove-node " + id));
+  return "Deleted " + path(id) + ". If the node is still a member, remove it, and then stop it:\n  rqlite --profile " +
+         path("admin.toml") + " -e '.remove " + id + "'\n" + install_all(change.nodes) +
+         "Restart them one at a time, so that they expect fewer voters.\n" + old_machine_steps(change);
 }
 
 Result<std::string> Init::renew() {
-  RQ_TRY(const setup::Change change, cluster_.renew_certificates());
-  return "Renewed the certificates. " + install_all(change.nodes);
+  RQ_TRY(const setup::Change change, commit(setup::renew_certificates(cluster_, flags_.names), "-renew"));
+  return "Renewed the certificates. " + install_all(change.nodes) + "Only then, revoke the old ones:\n" +
+         command("-continue");
+}
+
+Result<std::string> Init::rotate() {
+  const std::vector<std::string_view> secrets = list_items(flags_.rotate, " \t");
+  const auto authorities = std::ranges::count(secrets, "ca"), passwords = std::ranges::count(secrets, "nodes");
+  if (secrets.empty() || authorities + passwords != std::ssize(secrets))
+    return fail(Errc::BadRequest, "-rotate takes ca, nodes or ca,nodes; for another user, use the shell's .token");
+  const setup::Rotation rotation{.authority = authorities > 0, .join_password = passwords > 0};
+  RQ_TRY(const setup::Change change, commit(setup::begin_rotation(cluster_, rotation), "-rotate " + flags_.rotate));
+  return rotation_steps(change);
+}
+
+Result<std::string> Init::next_step() {
+  RQ_TRY(const setup::Change change, commit(setup::continue_rotation(cluster_), "-continue"));
+  if (change.rotation.step > 0) return rotation_steps(change);
+  return "Revoked the old certificates. " + install_all(change.nodes);
+}
+
+Result<std::string> Init::recreate() {
+  RQ_TRY(const setup::Change change, commit(setup::recreate(cluster_), "-recreate"));
+  return "Recreated " + flags_.directory + ", with a new certificate authority and a new administrator.\n" +
+         "Tokens and the other passwords stay valid. Afterward, check .users in the shell, and see users.md.\n" +
+         rotation_steps(change);
 }
 
 Result<std::string> Init::add_user() {
+  const std::string& name = flags_.add_user;
   const std::vector<std::string_view> permissions = list_items(flags_.permissions, " \t");
-  RQ_TRY(const setup::Change change, cluster_.add_user(flags_.add_user, {permissions.begin(), permissions.end()}));
-  return "Added the user " + flags_.add_user + ". " + install_all(change.nodes) + "The password is in " +
-         path("passwords/" + flags_.add_user) + ", and in this URL:\n" + url(change, flags_.add_user);
+  RQ_TRY(const setup::Change change,
+         commit(setup::add_user(cluster_, name, {permissions.begin(), permissions.end()}), "-add-user " + name));
+  return "Added the user " + name + ". " + install_all(change.nodes) + "The password is in " +
+         path("passwords/" + name) + ", and in this URL:\n" + url(change, name, database_for(permissions));
 }
 
 Result<std::string> Init::remove_user() {
-  RQ_TRY(const setup::Change change, cluster_.remove_user(flags_.remove_user));
-  return "Removed the user " + flags_.remove_user + " from the files. " + install_all(change.nodes);
+  const std::string& name = flags_.remove_user;
+  RQ_TRY(const auto change, commit(setup::remove_user(cluster_, name), "-remove-user " + config::go_quoted(name)));
+  return "Removed the user " + name + " from the files. " + install_all(change.nodes) +
+         "If the shell has ever changed this user, the cluster keeps it until you run .user drop there.\n";
+}
+
+struct InitOperation {
+  std::string flag;
+  Result<std::string> (Init::*run)();
+  std::vector<std::string> options;
+};
+
+// An error is one of usage.
+Result<InitOperation> choose_operation(const config::FlagSet& flags) {
+  const std::vector<InitOperation> operations = {{"hosts", &Init::create, {"history", "names"}},
+                                                 {"add-node", &Init::add_node, {"replace", "read-replica", "names"}},
+                                                 {"remove-node", &Init::remove_node},
+                                                 {"renew", &Init::renew, {"names", "drop-names"}},
+                                                 {"rotate", &Init::rotate},
+                                                 {"continue", &Init::next_step},
+                                                 {"recreate", &Init::recreate},
+                                                 {"add-user", &Init::add_user, {"perms"}},
+                                                 {"remove-user", &Init::remove_user},
+                                                 {"history", &Init::set_archive}};
+  const auto wrong = [](const std::string& why) { return fail(Errc::BadRequest, why); };
+  if (!flags.repeated().empty()) return wrong("-" + flags.repeated() + " is given twice");
+  if (!flags.rest().empty())
+    return wrong("unexpected argument " + config::go_quoted(flags.rest()[0]) +
+                 "; separate a list by commas, without spaces");
+  for (const auto& [name, flag] : flags.all())
+    if (flags.given(name) && flag.value.empty()) return wrong("-" + name + " is empty");
+  const std::vector<std::string> given = flags.changed();
+  const auto is_given = [&given](const std::string& name) { return std::ranges::count(given, name) > 0; };
+  const auto chosen = std::ranges::find_if(operations, is_given, &InitOperation::flag);
+  if (chosen == operations.end()) return wrong("give one of the operations, such as -hosts, -add-node or -renew");
+  if (!is_given("o")) return wrong("missing -o, the directory of the cluster's files");
+  for (const std::string& name : given)
+    if (name != "o" && name != chosen->flag && std::ranges::count(chosen->options, name) == 0)
+      return wrong("give only one of -" + chosen->flag + " and -" + name);
+  if (is_given("replace") && is_given("read-replica")) return wrong("a replacement keeps the role of the old node");
+  return *chosen;
 }
 
 }  // namespace
@@ -185,18 +290,14 @@ int init_command(int argc, char** argv) {
   declare_init(flags, given);
   const std::vector<std::string> arguments(argv + 1, argv + argc);
   std::optional<config::Exit> exit = argc == 1 ? config::Exit{2, flags.usage()} : flags.parse(arguments);
-  if (const std::string problem = exit ? "" : init_usage_error(flags, given); !problem.empty())
-    exit = flags.wrong(problem);
+  const Result<InitOperation> operation = choose_operation(flags);
+  if (!exit && !operation) exit = flags.wrong(operation.error().detail);
   if (exit) {
     (void)std::fputs(exit->text.c_str(), stderr);
     return exit->code;
   }
   Init init(given);
-  const Result<std::string> steps = flags.given("hosts")      ? init.create()
-                                    : flags.given("add-node") ? init.add_node()
-                                    : flags.given("add-user") ? init.add_user()
-                                    : given.renew             ? init.renew()
-                                                              : init.remove_user();
+  const Result<std::string> steps = (init.*operation->run)();
   if (steps)
     (void)std::fputs(steps->c_str(), stdout);
   else
