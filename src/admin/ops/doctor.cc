@@ -52,6 +52,21 @@ class Doctor {
     look_at_directory();
     look_at_disk();
     look_at_ports();
+    look_at_files();
+    look_at_cluster();
+    return running_;
+  }
+
+  void run_on_configuration() {
+    area_ = "ports";
+    for (const std::string& addr : {options_.http_addr, options_.raft_addr})
+      if (const Result<> bound = can_bind(addr, kNameTime); !bound && bound.error().code != Errc::AlreadyExists)
+        tell(Level::Bad, addr + " cannot be bound: " + bound.error().detail, "specify an address of this machine");
+    look_at_files();
+  }
+
+ private:
+  void look_at_files() {
     for (const Finding& finding : health::diagnose_files(describe_files(options_, disk_), clock_.wall())) {
       of_files_.insert(finding.text);
       told_(finding);
@@ -62,11 +77,7 @@ class Doctor {
         "node", options_.node_cert, options_.node_key, options_.node_ca_cert,
         options_.node_verify_server_name.empty() ? host_of(options_.raft_adv_addr) : options_.node_verify_server_name,
         true, options_.node_no_verify ? Level::Warning : Level::Bad);
-    look_at_cluster();
-    return running_;
   }
-
- private:
   void tell(Level level, std::string text, std::string advice = {}) {
     told_({level, area_, std::move(text), std::move(advice)});
   }
@@ -180,7 +191,7 @@ void Doctor::look_at_directory() {
   const Result<std::optional<store::NodeFile>> node = store::read_node_file(disk_, dir);
   if (!node)
     return tell(Level::Bad, node.error().text(),
-                "restore node.json from a copy of this directory, or replace the node (docs/clustering.md)");
+                "restore node.json from a copy of this directory, or replace the node (docs/setup.md)");
   if (!*node && disk_.exists(dir + "/raft.db").value_or(false))
     return tell(Level::Warning, dir + " contains data of rqlite v10 or older, which has not been imported yet",
                 "the node imports it in place at startup; read docs/migrating.md before you start it");
@@ -190,6 +201,9 @@ void Doctor::look_at_directory() {
          "the directory belongs to node " + (*node)->node_id + ", but the configured node ID is " + options_.node_id,
          "specify this node's data directory, or use -node-id " + (*node)->node_id);
   tell(Level::Ok, dir + " belongs to node " + (*node)->node_id);
+  if (!running_)
+    tell(Level::Warning, "the node is stopped, so the cluster is not checked",
+         "start it; with the Debian package, run `sudo systemctl start rqlited`, and see `journalctl -u rqlited`");
 }
 
 // The time of a small synced write is the time of a commit.
@@ -291,7 +305,7 @@ void Doctor::look_at_certificates(const char* side, const std::string& cert, con
   if (!ca.empty() && verified_by_ca) {
     if (const Result<> good = is_vouched_for(cert, ca); !good)
       tell(Level::Bad, ca + " does not verify " + cert + ": " + good.error().detail,
-           "sign the certificates of all nodes with the CA in " + flag + "ca-cert");
+           "sign the certificates of all nodes with the CA in " + flag + "ca-cert, as `rqlited init -renew` does");
   }
   if (!host.empty() && !names_host(cert, host)) {
     const std::string names = joined(facts->names);
@@ -299,6 +313,7 @@ void Doctor::look_at_certificates(const char* side, const std::string& cert, con
          who + " is not valid for host '" + host + "' (valid for: " + (names.empty() ? "nothing" : names) + ")",
          std::string(wrong_host == Level::Bad ? "other nodes will reject this node: " : "") +
              "install this node's own certificate, or add the host to its subject alternative names" +
+             " (`rqlited init -renew` adds it)" +
              (side[0] == 'n' ? ", or set -node-verify-server-name" : ""));
   }
 }
@@ -385,6 +400,11 @@ void Doctor::look_at_running_node() {
 bool examine(const config::Options& options, const Access& access, io::Disk& disk, const Clock& clock,
              const std::function<void(const Finding&)>& told) {
   return Doctor(options, access, disk, clock, told).run();
+}
+
+void examine_configuration(const config::Options& options, io::Disk& disk, const Clock& clock,
+                           const std::function<void(const Finding&)>& told) {
+  Doctor(options, Access(), disk, clock, told).run_on_configuration();
 }
 
 std::string finding_text(const Finding& finding) {

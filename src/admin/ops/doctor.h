@@ -26,6 +26,10 @@ struct Access {
 bool examine(const config::Options& options, const Access& access, io::Disk& disk, const Clock& clock,
              const std::function<void(const Finding&)>& told);
 
+// Only the users file, the certificates, and that the node's addresses belong to this machine. Contacts no node.
+void examine_configuration(const config::Options& options, io::Disk& disk, const Clock& clock,
+                           const std::function<void(const Finding&)>& told);
+
 // One line (or two) for a terminal: "[ ok ] disk: ..." and "       what to do: ...".
 std::string finding_text(const Finding& finding);
 

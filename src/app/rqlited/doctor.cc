@@ -3,12 +3,17 @@
 #include "app/rqlited/parts.h"
 #include "ops/doctor.h"
 
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
 
 #include "app/rqlited/commands.h"
+#include "app/rqlited/config_directory.h"
 #include "app/rqlited/discovery.h"
+#include "app/rqlited/doctor_files.h"
 #include "app/rqlited/version.h"
 #include "base/log.h"
 #include "config/flags.h"
@@ -46,15 +51,28 @@ std::optional<config::Settings> settings_of_running_node(config::Invocation invo
   return std::move(*settings);
 }
 
+// The service has variables that `sudo -u rqlite` lacks. Root does not take them from a less privileged process.
+config::Environment variables_of_running_node(const std::string& data_dir) {
+  const std::optional<ops::RunningNode> node = ops::find_running_node(data_dir);
+  struct stat process {};
+  const bool is_own = node && ::stat(("/proc/" + node->pid).c_str(), &process) == 0 && process.st_uid == ::geteuid();
+  return is_own ? node->environment : config::Environment();
+}
+
 }  // namespace
 
 int doctor(int argc, char** argv) {
   const std::vector<std::unique_ptr<Part>> parts = make_parts();
+  bool config_only = false;
+  const auto declare = [&](config::FlagSet& flags) {
+    flags_of(parts)(flags);
+    flags.boolean("config-only", config_only, "Check only the settings and the files that they name");
+  };
   const config::Invocation invocation{.command = config::Invocation::Command::Doctor,
                                       .arguments = {argv + 1, argv + argc},
                                       .environment = config::process_environment(),
                                       .version_line = version_and_release(),
-                                      .more = flags_of(parts)};
+                                      .more = declare};
   const auto parsed = config::parse(invocation);
   if (const auto* exit = std::get_if<config::Exit>(&parsed)) {
     std::fputs(exit->text.c_str(), stderr);
@@ -71,16 +89,29 @@ int doctor(int argc, char** argv) {
     std::fputs(ops::finding_text(finding).c_str(), stdout);
     std::fflush(stdout);
   };
-  log::set_level(log::Level::Warn);
+  log::set_level(log::Level::Error);  // the modules would log their remarks
   config::Settings settings = std::get<config::Settings>(parsed);
   if (argc == 2 && argv[1][0] != '-' && !invocation.environment.contains("RQLITED_CONFIG"))
     settings = settings_of_running_node(invocation, settings.options.data_dir).value_or(settings);
   const config::Options& options = settings.options;
   for (const std::string& line : settings.origins) tell({ops::Finding::Level::Ok, "configuration", line});
   for (const std::string& line : settings.warnings) tell({ops::Finding::Level::Warning, "configuration", line});
-  const bool running = ops::examine(options, access_from_environment(), disk, clock, tell);
-  for (const ops::Finding& finding : ops::check_directory(disk, options.data_dir, running)) tell(finding);
-  if (const std::optional<ops::Finding> finding = look_at_discovery(options, disk, clock)) tell(*finding);
+  set_config_directory(options);
+  const config::Environment of_node = config_only ? config::Environment() : variables_of_running_node(options.data_dir);
+  for (const ops::Finding& finding : check_module_files(options, parts, of_node, disk)) tell(finding);
+  log::set_level(log::Level::Warn);
+  bool running = false;
+  if (config_only) {
+    ops::examine_configuration(options, disk, clock, tell);
+    if (const auto discovery = Discovery::create(options, disk, clock); !discovery)
+      tell({ops::Finding::Level::Bad, "discovery", discovery.error().text(), "correct -disco-config"});
+  } else {
+    running = ops::examine(options, access_from_environment(), disk, clock, tell);
+    for (const ops::Finding& finding : ops::check_directory(disk, options.data_dir, running)) tell(finding);
+    if (const std::optional<ops::Finding> finding = look_at_discovery(options, disk, clock)) tell(*finding);
+  }
+  if (!running && bad == 0)  // the checks above explain a wrong certificate better
+    for (const ops::Finding& finding : check_tls_and_extensions(options, disk)) tell(finding);
   std::printf("%d %s, %d %s%s\n", bad, bad == 1 ? "problem" : "problems", warnings,
               warnings == 1 ? "warning" : "warnings", skipped.c_str());
   return bad > 0 ? 1 : 0;
