@@ -13,6 +13,7 @@ BANNED = {
     r"\bgetenv\(": (
         "src/admin/ops/process_status.cc",
         "src/admin/ops/telemetry.cc",
+        "src/platform/base/log.cc",
         "src/platform/tls/tls.cc",
         "src/platform/net/names.cc",
         "src/app/",

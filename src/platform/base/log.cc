@@ -1,5 +1,8 @@
 #include "base/log.h"
 
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <atomic>
 #include <cstdlib>
 #include <ctime>
@@ -84,6 +87,25 @@ std::string json_line(Level at, std::string_view component, std::string_view tex
   return line + "}";
 }
 
+// A child with a redirected stderr inherits the variable, so the device and inode must match (systemd.exec(5)).
+bool writes_to_journal() {
+  const char* const stream = std::getenv("JOURNAL_STREAM");
+  struct stat file {};
+  return stream != nullptr && ::fstat(STDERR_FILENO, &file) == 0 &&
+         stream == std::to_string(file.st_dev) + ":" + std::to_string(file.st_ino);
+}
+
+// The journal takes each line's priority from a prefix, which it removes (sd-daemon(3)).
+std::string with_priority(Level at, std::string_view lines) {
+  static constexpr std::string_view kPrefixes[] = {"<7>", "<6>", "<4>", "<3>", "<3>"};
+  std::string out;
+  for (const char c : lines) {
+    if (out.empty() || out.back() == '\n') out += kPrefixes[static_cast<int>(at)];
+    out += c;
+  }
+  return out;
+}
+
 }  // namespace
 
 void watch(Watcher watcher) {
@@ -102,7 +124,9 @@ void write(Level at, Event event, std::string_view component, std::string_view t
   }
   if (at < level() || (component == "raft" && at < lowest_raft_level.load(std::memory_order_relaxed))) return;
   const bool json = line_format.load(std::memory_order_relaxed) == Format::Json;
-  output(at, (json ? json_line(at, component, text) : text_line(at, component, text)) + "\n");
+  static const bool to_journal = writes_to_journal();
+  std::string line = (json ? json_line(at, component, text) : text_line(at, component, text)) + "\n";
+  output(at, to_journal ? with_priority(at, line) : std::move(line));
 }
 
 }  // namespace rq::log
