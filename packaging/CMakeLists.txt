@@ -30,6 +30,7 @@ foreach(example compose nginx three-nodes kubernetes monitoring clients retry)
   install(PROGRAMS ${scripts} DESTINATION ${doc_dir}/examples/${example})
 endforeach()
 install(FILES rqlited.service DESTINATION lib/systemd/system)      # its programs are those under /usr/bin
+install(FILES rqlited.service DESTINATION ${doc_dir}/packaging)    # the manual links to it
 foreach(program rqlited rqlite rqbench)            # bash and fish look for a file of the command's name
   install(FILES completions/rqlite.bash DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions
     RENAME ${program})
@@ -85,5 +86,5 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL aarch64)
 endif()
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(debian ${CMAKE_CURRENT_SOURCE_DIR}/debian)
-set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${debian}/postinst ${debian}/prerm ${debian}/postrm ${debian}/conffiles)
+set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${debian}/postinst ${debian}/prerm ${debian}/postrm)
 include(CPack)

@@ -92,17 +92,17 @@ spec:
           ports:
             - {name: http, containerPort: 4001}
             - {name: raft, containerPort: 4002}
-          startupProbe:                 # allows time to receive a snapshot first
-            httpGet: {path: "/readyz?noleader", port: http, scheme: HTTPS}
-            periodSeconds: 2
-            failureThreshold: 900
-          readinessProbe:
+          readinessProbe:               # fails until the node has its data and a leader
             httpGet: {path: /readyz, port: http, scheme: HTTPS}
             periodSeconds: 2
-          livenessProbe:                # a restart does not fix a missing leader
+            timeoutSeconds: 5
+          # It succeeds as soon as the port is open, also during a recovery or the transfer of a snapshot, so no
+          # startup probe is needed. A restart does not fix a missing leader.
+          livenessProbe:
             httpGet: {path: "/readyz?noleader", port: http, scheme: HTTPS}
             periodSeconds: 10
-            failureThreshold: 6
+            timeoutSeconds: 10
+            failureThreshold: 12
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -518,6 +518,9 @@ class Installation(unittest.TestCase):
                 text = f.read()
             for words in ("MIT", "OpenSSL", "Boost", "zlib", "crate raft"):
                 self.assertIn(words, text)
+            with open(prefix + "/usr/share/doc/rqlite/docs/installation.md") as f:
+                for link in re.findall(r"\]\((\.\./[^)#]+)", f.read()):
+                    self.assertIn(os.path.normpath("usr/share/doc/rqlite/docs/" + link), found)
             self.check_example(prefix + "/usr")
 
     def check_example(self, usr):
@@ -546,7 +549,7 @@ class PackageScripts(unittest.TestCase):
             asked = os.path.join(folder, "asked")
             shell = (
                 'mount --make-rprivate / && mount -t tmpfs none /run && mount -t tmpfs none /var/lib && mkdir -p '
-                '/run/systemd/system && exec sh "$@"'
+                '/run/systemd/system && mount -t tmpfs none /etc/default && exec sh "$@"'
             )
             done = subprocess.run(
                 ["unshare", "-m", "sh", "-c", shell, "sh", os.path.join(TOP, "packaging/debian", name), *arguments],

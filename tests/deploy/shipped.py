@@ -55,8 +55,8 @@ def build_image(name, mirror, script):
 
 
 def assert_no_warning(report):
-    # A guest has the clock of the host.
-    assert not re.search(r"\[BAD!\]|\[warn\] (?!clock: .* not synchronized)", report), report
+    # A guest has the clock of the host, and the five commands set up no backups.
+    assert not re.search(r"\[BAD!\]|\[warn\] (?!clock: .* not synchronized|.*no backups)", report), report
     assert "the node is ready" in report, report
 
 
