@@ -87,7 +87,7 @@ class ArchivePacker {
   Result<std::string> packed_value(const JsonField& field) {
     const bool is_key = equal_but_case(field.name, "key_file");
     const std::string given = field.value.text();
-  std::string unchanged = with_dollars(field.value.json());
+    std::string unchanged = with_dollars(field.value.json());
     if (!is_key && !equal_but_case(field.name, "credentials_path")) return unchanged;
     if (given.empty() || given.starts_with(kAgeKeyPrefix) || given.find(kVariableMark) != std::string::npos)
       return unchanged;

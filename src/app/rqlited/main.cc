@@ -8,6 +8,7 @@
 #include <filesystem>
 
 #include "app/rqlited/commands.h"
+#include "app/rqlited/config_directory.h"
 #include "app/rqlited/heap.h"
 #include "app/rqlited/parts.h"
 #include "app/rqlited/replace.h"
@@ -17,6 +18,7 @@
 #include "base/log.h"
 #include "base/thread_name.h"
 #include "config/flags.h"
+#include "io/overwrites.h"
 #include "ops/fatal_signals.h"
 #include "sql/heap_meter.h"
 
@@ -36,6 +38,13 @@ void raise_file_limit() {
   (void)::setrlimit(RLIMIT_NOFILE, &limit);
 }
 
+// SQLite uses one of the two names, depending on how it was configured.
+void let_sqlite_overwrite_with_reserve() {
+  sqlite3_vfs* const vfs = ::sqlite3_vfs_find("unix");
+  for (const char* call : {"pwrite", "pwrite64"})
+    vfs->xSetSystemCall(vfs, call, reinterpret_cast<sqlite3_syscall_ptr>(io::pwrite_with_reserve));
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -47,6 +56,7 @@ int main(int argc, char** argv) {
   ops::report_fatal_signals();
   if (const std::optional<int> code = app::run_command(argc, argv)) return *code;
   ::rq_keep_read_locks();  // nobody else writes the database of a node that runs
+  let_sqlite_overwrite_with_reserve();
   // as others look for it: exec() calls it "exe"
   if (app::legacy()) name_this_thread(std::filesystem::path(argv[0]).filename().c_str());
   std::vector<std::unique_ptr<app::Part>> parts = app::make_parts();
@@ -60,6 +70,7 @@ int main(int argc, char** argv) {
   }
   const auto& [options, file_text, origins, warnings] = std::get<config::Settings>(parsed);
   ::setenv(config::kSavedFileVariable, file_text.c_str(), 1);  // for replace_process(), before any thread exists
+  app::set_config_directory(options);
   log::set_level(log::parse_level(options.log_level).value_or(log::Level::Info));
   // as rqlite v10 takes unknown words
   log::set_raft_level(log::parse_level(options.raft_log_level).value_or(log::Level::Info));
