@@ -19,8 +19,6 @@ namespace {
 
 using Versions = std::vector<archive::CatalogName>;  // of one cluster, in order
 
-constexpr auto kAttachTime = std::chrono::seconds(30);
-
 // In the order of their first files.
 std::vector<Versions> by_cluster(const std::vector<archive::CatalogName>& names) {
   std::vector<Versions> clusters;
@@ -111,9 +109,7 @@ Result<> restore_users(const archive::UsersFile& users, database::Node& node, st
   // A token names the version that created it, and a node waits for that version.
   const replica::Attachment next{std::max(users.name.version, present.version + 1),
                                  std::make_shared<const std::string>(users.access)};
-  const Result<> attached = await<void>(stopping, [&](const auto& done) {
-    store.replica().attach({.access = next}, node.clock().now() + kAttachTime, done);
-  });
+  const Result<> attached = await<void>(stopping, [&](const auto& done) { node.attach({.access = next}, done); });
   if (!attached && !store.is_leader()) return fail(Errc::NotLeader);
   if (!attached) return fail(Errc::Io, "cannot restore the users: " + attached.error().text());
   log::info(log::Event::Restore, "rqlited",
