@@ -505,6 +505,59 @@ paths:
         "409": {$ref: "#/components/responses/RestoreError"}
         "500": {$ref: "#/components/responses/RestoreError"}
         "503": {$ref: "#/components/responses/HistoryUnavailable"}
+  /rebuild:
+    post:
+      operationId: rebuildCluster
+      summary: Restore an empty cluster from the data of an earlier one, or start it anew
+      tags: [backup]
+      x-permissions: [[all]]
+      description: >-
+        Requires exactly one of `at`, `backup` and `empty`. The response is sent when `main` is loaded. The request is
+        safe to repeat, because a cluster that does not wait for this decision responds with status 409.
+      parameters:
+        - name: at
+          in: query
+          description: The point in the history archive, as for `/db/history/restore`.
+          schema: {type: string, examples: [latest]}
+        - name: timeline
+          in: query
+          description: With `at`, the timeline to restore.
+          schema: {$ref: "#/components/schemas/Timeline"}
+        - name: unproven
+          in: query
+          description: With `at`, accept a state that cannot be proven to equal the original.
+          schema: {$ref: "#/components/schemas/Switch"}
+        - name: backup
+          in: query
+          description: The name of an automatic backup, or `latest`.
+          schema: {type: string}
+        - name: empty
+          in: query
+          description: Start without the earlier data, which remains in the archive.
+          schema: {$ref: "#/components/schemas/Switch"}
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/redirect"
+      responses:
+        "200":
+          description: The cluster serves requests.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [rebuilt]
+                properties:
+                  rebuilt: {type: string, description: What was restored.}
+                  users: {type: boolean, description: Whether archived users were restored.}
+                  databases: {type: array, items: {type: string}, description: The databases that are restored next.}
+                  warnings: {type: array, items: {type: string}}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400": {$ref: "#/components/responses/RestoreError"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/RestoreError"}
+        "409": {$ref: "#/components/responses/RestoreError"}
+        "500": {$ref: "#/components/responses/RestoreError"}
+        "503": {$ref: "#/components/responses/HistoryUnavailable"}
 
   /databases:
     get:

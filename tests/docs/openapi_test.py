@@ -10,6 +10,7 @@ import contextlib
 import http.client
 import json
 import re
+import shutil
 import sys
 import urllib.parse
 from pathlib import Path
@@ -21,6 +22,7 @@ import yaml
 TOP = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests/cluster"))
 from harness import SHORT_TIMEOUTS, Cluster, run_tests, wait_for  # noqa: E402
+from health_harness import wait_finding  # noqa: E402
 from history_harness import Archive  # noqa: E402
 from history_stores import Directory  # noqa: E402
 
@@ -53,6 +55,7 @@ SAMPLES = {
     "streamChanges": ("?fmt=json", None),
     "load": ("", b"SELECT 1;"),
     "boot": ("", b"This is not a database file, so it is rejected."),
+    "rebuildCluster": ("?empty=true", None),
     "restoreHistory": ("?at=latest&dry_run=true", None),
     "removeNode": ("", {"id": "nobody"}),
     "createDatabase": ("", {"replicas": 1, "foreign_keys": True}),
@@ -208,6 +211,7 @@ def test_query_parameters_are_those_that_the_server_parses():
     parsed -= {"retries"}  # has no effect
     parsed |= {"seconds"}  # the profiler parses it
     parsed |= {"at", "timeline", "unproven", "no_undo", "dry_run"}  # call_history() shows that the route accepts them
+    parsed |= {"backup", "empty"}  # likewise tests/cluster/rebuild_test.py
     parsed |= {"after", "limit", "force"}  # likewise call_databases()
     documented = {value["name"] for value in walk(DOCUMENT) if value.get("in") == "query"}
     assert parsed == documented, parsed ^ documented
@@ -382,7 +386,21 @@ def test_every_operation_succeeds_and_matches_its_schemas():
         call_administration(client)
         call_databases(client)
         missing = OPERATIONS.keys() - client.succeeded - set(USER_OPERATIONS)
-        assert missing == {"recoverDatabase"}, missing  # it needs several nodes, and has its own test
+        assert missing == {"recoverDatabase", "rebuildCluster"}, missing  # they have their own tests
+
+
+def test_a_rebuild_matches_its_schema():
+    with Cluster(1, ["-production"]) as cluster:
+        node = cluster.nodes[0]
+        node.args += Archive(Directory(Path(cluster.base, "history")), cluster.base).flags
+        client = Client(cluster.start().nodes[0])
+        node.execute("CREATE TABLE t(v)")
+        client.call("syncHistory")
+        client.call("rebuildCluster", "?empty=true", status=409)
+        node.kill()
+        shutil.rmtree(node.dir)
+        wait_finding(node.start(), "awaits_rebuild")
+        Client(node).call("rebuildCluster", "?at=latest")
 
 
 def test_responses_of_a_follower_with_and_without_a_leader():
