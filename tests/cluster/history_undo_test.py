@@ -99,6 +99,8 @@ def test_the_procedures_of_the_guide():
         assert load["event"] == "load", load
         assert f"rewind to before:{load['index']}" in history(cluster, "undo", "-index", load["index"], status=1)
         cluster.shell("-e", f".rewind before:{load['index']}", "-e", ".sync")
+        rewind = json.loads(history(cluster, "log", "-json", "-user", "admin").splitlines()[-1])
+        assert rewind["index"] > load["index"], rewind
 
         flags = block(GUIDE, "Rehearse a rebuild").replace("cluster/", f"{cluster.directory}/").split()[1:-1]
         drill = Node(cluster.base, "drill", flags)
@@ -209,6 +211,9 @@ def test_the_log_names_users_and_abridges_imports():
         (line,) = history(cluster, "log", "-user", "app").splitlines()
         assert "DELETE FROM items  -- by app" in line, line
         assert json.loads(history(cluster, "log", "-user", "app", "-json"))["user"] == "app"
+        token = json.loads(node.request("POST", "/access/users/app/tokens", {})[1])
+        write(node.login("app", token["secret"]), "DELETE FROM orders")
+        assert token["id"] in history(cluster, "log", "-user", "app").splitlines()[-1]
         insert, rows = "INSERT INTO orders(note) VALUES", [f"('né{i}.')" for i in range(500)]
         write(node, *(insert + row for row in rows))
         write(node, ";".join(insert + row for row in rows))

@@ -16,7 +16,6 @@ inline constexpr const char* kJoinUser = "nodes";
 inline constexpr const char* kArchiveFile = "history.json";
 inline constexpr const char* kArchiveKeyFile = "history.key";
 inline constexpr const char* kArchiveCredentialsFile = "history-credentials.json";
-inline constexpr const char* kConfigDirectoryVariable = "RQLITE_CONFIG_DIR";  // with which the first names the others
 
 using Values = std::map<std::string, std::string>;  // by key, in the syntax of the file
 

@@ -4,8 +4,6 @@
 
 #include <string_view>
 
-#include "app/rqlited/config_directory.h"
-
 namespace rq::app {
 namespace {
 
@@ -29,7 +27,6 @@ std::optional<int> run_command(int argc, char** argv) {
   if (argc == 2 && std::string_view(argv[1]) == "history" && ::access("history/node.json", F_OK) == 0)
     return std::nullopt;
   if (argc == 2 && std::string_view(argv[1]) == "init" && ::access("init/.", F_OK) == 0) return std::nullopt;
-  if (std::string_view(argv[1]) == "history") set_config_directory(std::vector<std::string_view>(argv, argv + argc));
   for (const Command& command : kCommands)
     if (argv[1] == command.name) return command.run(argc - 1, argv + 1);
   return std::nullopt;

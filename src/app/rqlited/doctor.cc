@@ -11,7 +11,6 @@
 #include <filesystem>
 
 #include "app/rqlited/commands.h"
-#include "app/rqlited/config_directory.h"
 #include "app/rqlited/discovery.h"
 #include "app/rqlited/doctor_files.h"
 #include "app/rqlited/version.h"
@@ -96,7 +95,6 @@ int doctor(int argc, char** argv) {
   const config::Options& options = settings.options;
   for (const std::string& line : settings.origins) tell({ops::Finding::Level::Ok, "configuration", line});
   for (const std::string& line : settings.warnings) tell({ops::Finding::Level::Warning, "configuration", line});
-  set_config_directory(options);
   const config::Environment of_node = config_only ? config::Environment() : variables_of_running_node(options.data_dir);
   for (const ops::Finding& finding : check_module_files(options, parts, of_node, disk)) tell(finding);
   log::set_level(log::Level::Warn);

@@ -6,7 +6,6 @@
 #include <cstdlib>
 #include <filesystem>
 
-#include "app/rqlited/config_directory.h"
 #include "app/rqlited/security.h"
 #include "archive/age_keys.h"
 #include "archive/object_storage.h"
@@ -22,6 +21,12 @@ namespace {
 ops::Finding file_problem(const std::string& what, const Error& error) {
   return {ops::Finding::Level::Bad, "files", what + ": " + error.text(),
           "correct it before the node's next start; doctor needs the node's user and environment variables"};
+}
+
+// Empty if the flag is not set.
+std::string given_path(const config::Options& options, std::string_view flag) {
+  const auto found = std::ranges::find(options.given, flag, &config::GivenSetting::name);
+  return found == options.given.end() ? "" : found->value.value_or("");
 }
 
 std::filesystem::path nearest_existing(std::filesystem::path path) {
@@ -86,7 +91,7 @@ class ModuleFiles {
   }
 
   Result<> archive_file(const std::string& path, archive::Use use) {
-    RQ_TRY(const archive::HistoryConfig config, restore::read_history_config(path));
+    RQ_TRY(const archive::HistoryConfig config, restore::read_history_config(path, std::getenv));
     warn_of(config.remarks);
     if (!config.key_file.empty()) RQ_CHECK(archive::read_age_keys(config.key_file));
     return storage(config.target, archive::Content::History, use);

@@ -13,6 +13,7 @@
 #include "base/letters.h"
 #include "base/strings.h"
 #include "io/posix_disk.h"
+#include "restore/history_source.h"
 #include "text/decoder.h"
 
 namespace rq::app {
@@ -32,7 +33,7 @@ class ArchivePacker {
     RQ_TRY(file, document.is_object() ? rewritten(document) : text);
     file += '\n';
     RQ_TRY(const archive::HistoryConfig config, archive::parse_history_config(file, [](std::string_view name) {
-             return name == setup::kConfigDirectoryVariable ? "/etc/rqlite" : "unset";
+             return name == restore::kConfigDirectoryVariable ? "/etc/rqlite" : "unset";
            }));
     if (!unset_.empty())
       packed_.steps += "  Provide " + joined(unset_) + ": set them here and repeat -history without -hosts, which " +
@@ -54,7 +55,7 @@ class ArchivePacker {
   }
 
   const char* value_of(const std::string& name) {
-    if (name == setup::kConfigDirectoryVariable) return parent_.c_str();
+    if (name == restore::kConfigDirectoryVariable) return parent_.c_str();
     const char* const value = std::getenv(name.c_str());  // NOLINT(concurrency-mt-unsafe): there is one thread
     if (value != nullptr) return value;
     unset_.insert(name);
@@ -102,7 +103,7 @@ class ArchivePacker {
     if (is_key) RQ_CHECK(archive::read_age_keys(source));
     const std::string name = is_key ? setup::kArchiveKeyFile : setup::kArchiveCredentialsFile;
     packed_.archive.files[name] = *content;
-    return json_string("$" + std::string(setup::kConfigDirectoryVariable) + "/" + name);
+    return json_string("$" + std::string(restore::kConfigDirectoryVariable) + "/" + name);
   }
 
   const std::filesystem::path path_, parent_;

@@ -8,7 +8,6 @@
 #include <filesystem>
 
 #include "app/rqlited/commands.h"
-#include "app/rqlited/config_directory.h"
 #include "app/rqlited/heap.h"
 #include "app/rqlited/parts.h"
 #include "app/rqlited/replace.h"
@@ -70,7 +69,6 @@ int main(int argc, char** argv) {
   }
   const auto& [options, file_text, origins, warnings] = std::get<config::Settings>(parsed);
   ::setenv(config::kSavedFileVariable, file_text.c_str(), 1);  // for replace_process(), before any thread exists
-  app::set_config_directory(options);
   log::set_level(log::parse_level(options.log_level).value_or(log::Level::Info));
   // as rqlite v10 takes unknown words
   log::set_raft_level(log::parse_level(options.raft_log_level).value_or(log::Level::Info));

@@ -78,7 +78,9 @@ class NodeCheck {
                  "set -" + certificate.port() + "-cert and -" + certificate.port() + "-ca-cert to files in PEM format");
     const std::int64_t seconds = certificate.not_after_unix() - unix_ms(now) / 1000, days = seconds / 86400;
     const std::string who = where + certificate.path() + " (CN " + certificate.subject() + ")";
-    constexpr const char* kRenew = "renew the certificate; a running node reloads the files without a restart";
+    constexpr const char* kRenew =
+        "renew the certificate, for example with `rqlited init -renew`; a running node reloads the files without a "
+        "restart";
     if (seconds < 0)
       add(Level::Bad, "certificate", "certificates",
           who + " expired at " + rfc3339_text(WallTime(std::chrono::seconds(certificate.not_after_unix()))), kRenew);

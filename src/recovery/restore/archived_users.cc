@@ -93,7 +93,7 @@ Result<ArchivedUsers> users_of_backup(const archive::Target& target, archive::St
     if (&other == newest || other.front().time_ms < made_ms) continue;
     RQ_TRY(const archive::UsersFile first, files.read(other.front()));
     RQ_TRY(const bool shares, shares_backups(place, first, main));
-    RQ_TRY(const bool follows, shares&& newest != nullptr ? began_with(files, first, *newest) : Result<bool>(shares));
+    RQ_TRY(const bool follows, newest != nullptr && shares ? began_with(files, first, *newest) : Result<bool>(shares));
     if (follows) newest = &other;
   }
   if (newest == nullptr) return ArchivedUsers();

@@ -66,7 +66,8 @@ Result<> CatalogArchiver::sync(SteadyTime deadline, Look look) {
     if (loop_.stopping()) return fail(Errc::Canceled);
     if (!store_.is_leader()) return fail(Errc::NotLeader);
     if (node_.clock().now() >= deadline)
-      return fail(Errc::Timeout, "the list of databases is not archived yet" + (error_.empty() ? "" : ": " + error_));
+      return fail(Errc::Timeout,
+                  "the list of databases and users is not archived yet" + (error_.empty() ? "" : ": " + error_));
     changed_.wait_for(lock, kCatalogPoll);
   }
   return {};

@@ -17,14 +17,16 @@ bool may_have_own_databases(const replica::MembershipRecord& record) {
 }  // namespace
 
 Result<Index> load_file(database::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
-                        const std::atomic<bool>& stopping) {
+                        const session::Credentials& author, const std::atomic<bool>& stopping) {
   const std::string staged = store.staging_dir() + "/" + image.name();
   Result<> ready = store.disk().link(path, staged);
   if (!ready) ready = store.disk().rename(path, staged);
   if (ready) ready = store.disk().sync_dir(store.staging_dir());
   if (!ready) return fail(without_effect(ready.error()));
+  session::Routing routing;
+  routing.credentials = author;
   return await<Index>(stopping, [&](const auto& done) {
-    node.load_image(image, {}, [done](Result<Index> result, const std::string&) { done(std::move(result)); });
+    node.load_image(image, routing, [done](Result<Index> result, const std::string&) { done(std::move(result)); });
   });
 }
 
@@ -62,7 +64,7 @@ std::optional<Result<Index>> FirstLoad::load(const std::string& path, const pb::
   Result<Index> result;
   for (const std::string& pragma : pragmas)
     if (result) result = await<Index>(stopping_, [&](const auto& done) { store_.propose_setting(pragma, done); });
-  if (result) result = load_file(node_, store_, path, image, stopping_);
+  if (result) result = load_file(node_, store_, path, image, {}, stopping_);
   const Errc code = result ? Errc::Internal : result.error().code;
   if (code == Errc::NotLeader || code == Errc::LeaderNotFound || code == Errc::LeadershipLost || code == Errc::Canceled)
     return std::nullopt;

@@ -21,7 +21,7 @@ namespace rq::restore {
 // Replaces the database on all nodes by the file at `path`, which is synced and in the data directory.
 // Errors: those of a write; Errc::Canceled.
 Result<Index> load_file(database::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
-                        const std::atomic<bool>& stopping);
+                        const session::Credentials& author, const std::atomic<bool>& stopping);
 
 // Whether a client has created one. The cluster is then not new, even if `main` was never written.
 bool has_own_databases(const catalog::Catalog& catalog);

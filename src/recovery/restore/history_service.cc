@@ -203,7 +203,7 @@ pb::HistoryResponse HistoryService::restore(const pb::HistoryRequest& request, c
   const Target target{timeline->id, *mark};
   if (needs_undo)
     if (const Result<> verified = verify_undo(); !verified) return refuse_without_undo(verified.error());
-  if (!request.dry_run()) return replace_database(target, request.unproven(), needs_undo);
+  if (!request.dry_run()) return replace_database(target, request, needs_undo);
   JsonTree tree;
   target.put(tree);
   return response_of(200, tree);
@@ -224,10 +224,11 @@ Result<> HistoryService::verify_undo() {
   return archiver_.sync(Archiver::Goal::Restorable, node_.clock().now() + kSyncTime);
 }
 
-pb::HistoryResponse HistoryService::replace_database(const Target& target, bool allow_unproven, bool needs_undo) {
+pb::HistoryResponse HistoryService::replace_database(const Target& target, const pb::HistoryRequest& request,
+                                                     bool needs_undo) {
   const std::string what = describe(target.mark) + " of timeline " + id_text(target.timeline);
   log::info(log::Event::Restore, "history", "restoring the database to " + what);
-  const Result<Restorer::Restored> restored = restorer_.run({target.timeline, target.mark.index}, allow_unproven,
+  const Result<Restorer::Restored> restored = restorer_.run({target.timeline, target.mark.index}, request.unproven(),
                                                             [this](const auto& progress) { set_progress(progress); });
   if (!restored || !node_.view().leads()) {
     const Error error = restored ? Error{Errc::NotLeader, {}} : restored.error();
@@ -238,7 +239,8 @@ pb::HistoryResponse HistoryService::replace_database(const Target& target, bool 
     const Result<> synced = archiver_.sync(Archiver::Goal::Restorable, node_.clock().now() + kSyncTime);
     if (!synced) return refuse_without_undo(synced.error());
   }
-  const Result<Index> loaded = load_file(node_, store_, restored->path, restored->image, stopping_);
+  const session::Credentials author{request.credentials().username(), request.credentials().password()};
+  const Result<Index> loaded = load_file(node_, store_, restored->path, restored->image, author, stopping_);
   if (!loaded) {
     const Error& error = loaded.error();
     log::warn("history", "the load of a restore failed: " + error.text());

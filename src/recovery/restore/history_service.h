@@ -57,7 +57,7 @@ class HistoryService {
   void begin_restore(const pb::HistoryRequest& request, const Respond& respond);
   pb::HistoryResponse restore(const pb::HistoryRequest& request, const history::Point& point, history::TimelineId id);
   Result<> verify_undo();
-  pb::HistoryResponse replace_database(const Target& target, bool allow_unproven, bool needs_undo);
+  pb::HistoryResponse replace_database(const Target& target, const pb::HistoryRequest& request, bool needs_undo);
   void set_progress(const history::Progress& progress);
 
   database::Node& node_;

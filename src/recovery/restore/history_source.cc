@@ -1,6 +1,5 @@
 #include "restore/history_source.h"
 
-#include <cstdlib>
 #include <filesystem>
 
 #include "base/database_name.h"
@@ -13,11 +12,14 @@
 
 namespace rq::restore {
 
-Result<archive::HistoryConfig> read_history_config(const std::string& path) {
+Result<archive::HistoryConfig> read_history_config(const std::string& path, const archive::Environment& environment) {
   io::PosixDisk disk;
-  const Result<std::string> text = io::read_file(disk, std::filesystem::absolute(path).string(), 1U << 20);
+  const std::filesystem::path file = std::filesystem::absolute(path), directory = file.parent_path();
+  const Result<std::string> text = io::read_file(disk, file.string(), 1U << 20);
   if (!text) return fail(Errc::BadRequest, "cannot read the history configuration: " + text.error().text());
-  Result<archive::HistoryConfig> config = archive::parse_history_config(*text, std::getenv);
+  Result<archive::HistoryConfig> config = archive::parse_history_config(*text, [&](const char* name) {
+    return name == kConfigDirectoryVariable ? directory.c_str() : environment(name);
+  });
   if (config) return config;
   return fail(Errc::BadRequest, path + " is not a valid JSON file for -history: " + config.error().text());
 }

@@ -11,7 +11,10 @@
 
 namespace rq::restore {
 
-Result<archive::HistoryConfig> read_history_config(const std::string& path);
+// In the file of -history, this variable is the directory of that file, so that it can be copied with its key.
+inline constexpr std::string_view kConfigDirectoryVariable = "RQLITE_CONFIG_DIR";
+
+Result<archive::HistoryConfig> read_history_config(const std::string& path, const archive::Environment& environment);
 
 Result<std::string> parse_database(std::string_view text);  // as archive::HistoryConfig::database has it
 

@@ -173,7 +173,7 @@ Result<int> run(const Subcommand& subcommand, const HistoryFlags& flags) {
   ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);  // before the storage starts threads
   (void)std::signal(SIGPIPE, SIG_IGN);
   log::set_level(log::Level::Error);  // a replay would repeat the cluster's messages
-  RQ_TRY(archive::HistoryConfig config, restore::read_history_config(flags.config));
+  RQ_TRY(archive::HistoryConfig config, restore::read_history_config(flags.config, std::getenv));
   const std::shared_ptr<archive::CatalogFiles> catalogs = archive::open_catalog_files(config);
   config.database = flags.database;
   RQ_TRY(const std::shared_ptr<archive::Storage> storage, archive::open_storage(config, archive::Use::Read));

@@ -186,7 +186,7 @@ class History final : public Part {
   static Result<archive::HistoryConfig> read_config(std::string& path) {
     if (path.empty()) return archive::HistoryConfig();
     path = std::filesystem::absolute(path).string();
-    RQ_TRY(archive::HistoryConfig config, restore::read_history_config(path));
+    RQ_TRY(archive::HistoryConfig config, restore::read_history_config(path, std::getenv));
     const std::string where = path + ": ";
     for (const std::string& remark : config.remarks) log::warn("history", where + remark);
     return config;
