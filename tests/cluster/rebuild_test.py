@@ -2,6 +2,7 @@
 """All machines of a cluster from `rqlited init` are lost, and are installed again over its archive or its backups."""
 
 import json
+import shutil
 import subprocess
 import threading
 from pathlib import Path
@@ -52,6 +53,7 @@ def test_a_reinstalled_cluster_waits_and_one_command_restores_everything():
                 response = one.request("POST", f"/db/{route}?level=none&timeout=300ms", [sql])
                 assert response[0] == 503 or "error" in json.loads(response[1]), response
         assert node.request("PUT", "/databases/shop?timeout=1s", {})[0] == 503
+        assert ".rebuild" in cluster.shell("-e", ".user drop analyst", status=2)  # the rebuild would undo it
         assert node.request("POST", f"/db/history/restore?at=latest&timeline={timeline}")[0] == 409
         follower = cluster.followers()[0]
         assert follower.login("prometheus").request("POST", "/rebuild?empty")[0] == 401
@@ -201,6 +203,46 @@ def test_backups_restore_the_databases_and_the_newest_users():
         await_backup(node, 1)
         reinstall(cluster, "-auto-restore", str(Path(cluster.base, "backup.json")))
         assert (values(cluster.start()), admitted(first, second)) == (["early"], [False, True])
+
+
+def test_the_archive_continues_after_a_restore_from_a_backup():
+    for by_flag in (False, True):
+        with SecureCluster(1) as cluster:
+            enable_backups(cluster)
+            node = cluster.start().nodes[0]
+            first = add_user(node, "first")
+            change(node, "PUT", "/databases/shop", {})
+            await_backup(node, write(node, "item", "/d/shop"), "/d/shop")
+            await_backup(node, write(node, "early"))
+            cluster.shell("-e", ".sync --all")
+            if by_flag:  # which begins an unrelated timeline
+                reinstall(cluster, "-auto-restore", str(Path(cluster.base, "backup.json")))
+            else:
+                rebuild(cluster, "--backup latest")
+            write(cluster.start().leader(), "late")
+            write(node, "more", "/d/shop")
+            change(node, "DELETE", "/access/users/first")
+            second = add_user(node, "second")
+            cluster.shell("-e", ".sync --all")
+            rebuild(cluster, "--empty" if by_flag else "latest")
+            assert admitted(first, second) == [False, True]
+            if not by_flag:
+                assert (values(cluster), values(cluster, "shop")) == (["early", "late"], ["item", "more"])
+
+
+def test_an_archive_that_is_mounted_after_the_start_is_reported():
+    with SecureCluster(1) as cluster:
+        node = cluster.start().nodes[0]
+        write(node, "order")
+        old = sync(node)["timeline"]
+        node.stop()
+        volume = cluster.archive.rename(Path(cluster.base, "volume"))
+        cluster.archive.mkdir()
+        reinstall(cluster)
+        node.wait_ready()
+        shutil.copytree(volume, cluster.archive, dirs_exist_ok=True)
+        write(node, "stray")
+        assert old in wait_finding(node, "not_restored", severity="critical")["remedy"]
 
 
 def test_a_released_configuration_starts_and_names_the_timeline_with_the_data():

@@ -56,6 +56,10 @@ access::Group::Stored AccessMember::stored() const {
 }
 
 void AccessMember::commit(Stored next, std::function<void(Result<>)> done) {
+  // A restore replaces the users with the archived ones, which would undo the change.
+  if (store::Store* const store = node_.store_if_open(); store != nullptr && store->held() && store->is_untouched())
+    return done(fail_without_effect(
+        Errc::Unsupported, "users cannot be changed while the cluster is being restored or waits for .rebuild"));
   node_.attach({.access = {next.version, std::move(next.value)}}, on_loop(std::move(done)));
 }
 

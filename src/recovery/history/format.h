@@ -95,7 +95,7 @@ struct RestoreSource {
 };
 std::string load_name(const RestoreSource& source, std::uint64_t random);
 std::optional<RestoreSource> parse_load_name(std::string_view name);
-// Of the load with which an operator starts a cluster empty, although the archive has data.
-inline constexpr std::string_view kEmptyLoadPrefix = "load-empty-";
+// Of the load with which an operator starts a cluster empty or from a backup, although the archive has data.
+inline constexpr std::string_view kRebuildLoadPrefix = "load-rebuild-";
 
 }  // namespace rq::history

@@ -211,7 +211,7 @@ Result<const Timeline*> Writer::find_predecessor(const Catalog& catalog, Index l
   for (const raft::Entry& entry : entries) {
     RQ_TRY(const replica::GroupView group, replica::read_group(payload_of(entry)));
     const std::string name = control_proposal(group).load_image().name();
-    if (name.starts_with(kEmptyLoadPrefix) && !catalog.timelines.empty()) return &catalog.timelines.back();
+    if (name.starts_with(kRebuildLoadPrefix) && !catalog.timelines.empty()) return &catalog.timelines.back();
     const std::optional<RestoreSource> source = parse_load_name(name);
     for (const Timeline& timeline : catalog.timelines) {
       if (!source || timeline.id != source->timeline) continue;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <ranges>
+#include <set>
 
 #include "archive/rules.h"
 #include "archive/stamps.h"
@@ -71,8 +72,16 @@ Result<ArchivedUsers> users_of_latest(const archive::HistoryConfig& config, arch
   RQ_TRY(history::Catalog catalog, reader.catalog());
   if (catalog.timelines.empty()) return ArchivedUsers();
   RQ_CHECK(note_activity(config, catalog));
-  const history::Timeline& first = *std::ranges::min_element(catalog.timelines, {}, &history::Timeline::sequence);
-  return users_of_timeline(config, reader, *history::choose_timeline(catalog, {}).value_or(&first));
+  if (const auto latest = history::choose_timeline(catalog, {})) return users_of_timeline(config, reader, **latest);
+  std::ranges::sort(catalog.timelines, {}, &history::Timeline::sequence);
+  ArchivedUsers newest;
+  std::set<std::uint64_t> lineages;
+  for (const history::Timeline& timeline : catalog.timelines) {
+    if (!lineages.insert(timeline.lineage).second) continue;  // only the first is certainly not a drill
+    RQ_TRY(ArchivedUsers users, users_of_timeline(config, reader, timeline));
+    if (users && (!newest || users->name.time_ms > newest->name.time_ms)) newest = std::move(users);
+  }
+  return newest;
 }
 
 Result<ArchivedUsers> users_of_backup(const archive::Target& target, archive::Storage& place,

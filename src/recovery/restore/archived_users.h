@@ -17,7 +17,7 @@ using ArchivedUsers = std::optional<archive::UsersFile>;  // nothing: the cluste
 
 Result<ArchivedUsers> users_of_timeline(const archive::HistoryConfig& config, history::Reader& reader,
                                         const history::Timeline& timeline);
-// If `latest` is ambiguous, they are those of the first timeline, which is neither a drill nor an empty restart.
+// If `latest` is ambiguous, they are the most recently saved ones of any lineage.
 Result<ArchivedUsers> users_of_latest(const archive::HistoryConfig& config, archive::Storage& storage);
 // `main`: the backup of `main` that is restored, from `place`.
 Result<ArchivedUsers> users_of_backup(const archive::Target& target, archive::Storage& place,

@@ -20,6 +20,7 @@ Result<> clean_downloads(store::Store& store) {
 }
 
 std::string download_load_name() { return "load-restore-" + hex_text(SystemRng().next()); }
+std::string rebuild_load_name() { return std::string(history::kRebuildLoadPrefix) + hex_text(SystemRng().next()); }
 
 Image image_of(const archive::Download& download, const store::Store& store) {
   SavedSettings settings = parse_settings_label(download.settings);
@@ -54,7 +55,7 @@ Result<Image> empty_image(store::Store& store, const Clock& clock) {
   }
   RQ_TRY(backup::Received received, file.finish());
   Image image = image_of({.image = std::move(received)}, store);
-  image.image.set_name(std::string(history::kEmptyLoadPrefix) + hex_text(SystemRng().next()));
+  image.image.set_name(rebuild_load_name());
   image.description = "an empty database";
   return image;
 }

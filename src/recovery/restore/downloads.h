@@ -14,6 +14,7 @@ std::string downloads_directory(const store::Store& store);
 Result<> clean_downloads(store::Store& store);  // also of what a killed process has left
 
 std::string download_load_name();  // each attempt at a load needs its own
+std::string rebuild_load_name();   // the same, and the cluster's timeline succeeds the last one of the archive
 Image image_of(const archive::Download& download, const store::Store& store);
 Result<Image> empty_image(store::Store& store, const Clock& clock);
 

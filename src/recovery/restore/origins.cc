@@ -78,6 +78,7 @@ Result<Origin> backup_origin(const std::string& file, database::Node& node, stor
     if (!download) return fail(Errc::NotFound, "there is no backup " + target.shown(config.target.name));
     RQ_TRY(BackupPlan plan, plan_backup_restore(config, storage, download->file));
     Image image = image_of(*download, store);
+    image.image.set_name(rebuild_load_name());
     image.databases = std::move(plan.databases);
     RQ_TRY(image.users, users_of_backup(config.target, storage, download->file));
     return image;

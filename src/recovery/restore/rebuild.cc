@@ -85,6 +85,14 @@ void Rebuild::describe(pb::health::Copy& copy) const {
   copy.mutable_earlier()->set_rebuilding(rebuilding_);
 }
 
+void Rebuild::note_other_timelines() {
+  if (others_noted_.exchange(true)) return;
+  (void)loop_.post([this] {
+    search_at_ = {};
+    loop_.wake();
+  });
+}
+
 Pause Rebuild::release_if_loaded() {
   if (first_load_.has_data()) release();
   return holding_ ? kHoldPoll : Loop::kUntilWoken;

@@ -53,6 +53,8 @@ class Rebuild {
 
   // On the leader. Does not block. `respond` is called on any thread, unless the node stops first.
   void serve(const pb::HistoryRequest& request, const Respond& respond);
+  // The archive has turned out to have timelines of others, so its volume may have been mounted after the search.
+  void note_other_timelines();
   [[nodiscard]] bool waits() const { return holding_; }
   void describe(pb::health::Copy& copy) const;
 
@@ -71,7 +73,7 @@ class Rebuild {
   FirstLoad first_load_{context_.node, context_.store, context_.stopping};  // of `rebuild-hold`
   SteadyTime search_at_;                                                    // these two of `rebuild`
   const Origin* users_from_ = nullptr;  // null: there is nothing to adopt until the next search
-  std::atomic<bool> holding_{false}, rebuilding_{false};
+  std::atomic<bool> holding_{false}, rebuilding_{false}, others_noted_{false};
 
   mutable std::mutex mutex_;  // guards the next two
   EarlierData earlier_;

@@ -147,6 +147,7 @@ class History final : public Part {
     if (rebuild_) rebuild_->describe(copy);
     if (!archiver_) return;
     const history::Archiver::Status status = archiver_->status();
+    if (rebuild_ && status.needs_timeline_id) rebuild_->note_other_timelines();
     copy.mutable_history()->set_error(status.error);
     *copy.mutable_archive() = archive_in(status);
     if (catalog_) catalog_->describe(*copy.mutable_history());
