@@ -204,6 +204,17 @@ def test_one_request_of_a_shared_entry_is_undone():
         assert node.rows("SELECT id FROM orders") == node.rows("SELECT order_id FROM items ORDER BY 1") == expected
 
 
+def test_a_search_spans_lines_and_names_what_it_has_left_out():
+    with SecureCluster(1) as cluster:
+        write(open_shop(cluster), "DELETE\r\n  FROM items")
+        assert "FROM items" in history(cluster, "log", "-match", "delete from")
+        assert "user admn" in history(cluster, "log", "-user", "admn")
+        cluster.shell("-e", ".create other")
+        assert "-database for: other" in history(cluster, "log", "-match", "nowhere")
+        assert "-database for: other" in history(cluster, "verify")
+        assert "warning" not in history(cluster, "verify", "-database", "main")
+
+
 def test_the_log_names_users_and_abridges_imports():
     with SecureCluster(1) as cluster:
         node = open_shop(cluster)

@@ -94,7 +94,9 @@ class ArchivePacker {
       return unchanged;
     const std::filesystem::path source = parent_ / given;
     const Result<std::string> content = read(source);
-    if (!content && is_key && !given.starts_with('/')) return fail(content.error());
+    if (!content && is_key && !given.starts_with('/'))
+      return fail(content.error().code,
+                  content.error().text() + "; `age-keygen -o FILE` creates the key of a new archive");
     if (!content) {
       packed_.steps += "  Provide " + given +
                        ", readable by the user rqlite. It was not copied from here: " + content.error().text() + ".\n";

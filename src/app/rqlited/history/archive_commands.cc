@@ -71,6 +71,8 @@ class LogPrinter {
  public:
   LogPrinter(HistoryCommand& command, const RE2& pattern) : command_(command), pattern_(pattern) {}
 
+  bool has_printed() const { return has_printed_; }
+
   Result<> print(const Timeline& timeline) {
     const Point end = Point::at(timeline.tail.end.index);
     const auto concrete = [&end](const Point& point) { return point.kind == Point::Kind::Latest ? end : point; };
@@ -93,6 +95,7 @@ class LogPrinter {
  private:
   Result<> print(const history::Cursor::Entry& entry) {
     const auto line = [&](const std::string& text, const std::string& members) {
+      has_printed_ = true;
       if (!command_.flags.json)
         return command_.print(std::to_string(entry.mark.index.value) + "  " + history::time_text(entry.mark.time_ms) +
                               "  " + text);
@@ -129,12 +132,13 @@ class LogPrinter {
 
   bool matches(const pb::Request& request) const {
     return command_.flags.match.empty() || std::ranges::any_of(request.statements(), [this](const pb::Statement& one) {
-             return RE2::PartialMatch(one.sql(), pattern_) || RE2::PartialMatch(history::to_text(one), pattern_);
+             return sql_matches(one.sql(), pattern_) || RE2::PartialMatch(history::to_text(one), pattern_);
            });
   }
 
   HistoryCommand& command_;
   const RE2& pattern_;
+  bool has_printed_ = false;
 };
 
 // A period of time may span several timelines; an index means only one.
@@ -198,6 +202,7 @@ Result<int> history_log(HistoryCommand& command) {
   const std::optional<Point>&from = command.flags.from, &to = command.flags.to;
   if (from && to && from->kind == to->kind && is_past({from->index, from->time_ms}, *to))
     return fail(Errc::BadRequest, "-from is after -to");
+  LogPrinter printer(command, pattern);
   for (const Timeline& timeline : timelines) {
     if (from && from->kind == Point::Kind::Index && from->index > timeline.tail.end.index)
       return fail(history::not_restorable(timeline, *from));
@@ -206,8 +211,11 @@ Result<int> history_log(HistoryCommand& command) {
       const std::string id = id_text(timeline.id);
       RQ_CHECK(command.print(command.flags.json ? R"({"timeline":")" + id + "\"}" : "-- timeline " + id));
     }
-    RQ_CHECK(LogPrinter(command, pattern).print(timeline));
+    RQ_CHECK(printer.print(timeline));
   }
+  if (printer.has_printed()) return 0;
+  if (!command.flags.user.empty()) command.warn("found no such write by the user " + command.flags.user);
+  command.warn_of_other_databases();
   return 0;
 }
 

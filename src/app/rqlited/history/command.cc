@@ -7,7 +7,10 @@
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
+#include <set>
 
+#include "app/rqlited/history/database_list.h"
+#include "base/strings.h"
 #include "config/validate.h"
 #include "extensions/folder.h"
 #include "history/requests.h"
@@ -100,6 +103,16 @@ Result<> HistoryCommand::print(const std::string& line) {
 void HistoryCommand::warn(const std::string& text) {
   clear_progress();
   (void)std::fprintf(stderr, "warning: %s\n", text.c_str());
+}
+
+void HistoryCommand::warn_of_other_databases() {
+  if (flags.names_database || flags.timeline) return;
+  const Result<std::vector<ArchivedDatabase>> listed = archived_databases(catalog_files);
+  if (!listed) return warn("cannot list the other databases: " + listed.error().text());
+  std::set<std::string> names;
+  for (const ArchivedDatabase& one : *listed)
+    if (!one.dropped_ms) names.insert(one.listed.name);
+  if (!names.empty()) warn("this covers only the database main; repeat it with -database for: " + joined(names));
 }
 
 void HistoryCommand::show(const history::Progress& progress) {

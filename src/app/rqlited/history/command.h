@@ -21,6 +21,7 @@ namespace rq::app {
 struct HistoryFlags {
   std::string config, output, match, when, extensions_path, tmp_dir, auth, http_addr = "localhost:4011";
   std::string database;  // empty: `main`
+  bool names_database = false;
   bool json = false, unproven = false, each_entry = false, extensions_trust = false;
   std::string user, skip_tables;
   bool full = false, skip_conflicts = false;
@@ -60,6 +61,7 @@ class HistoryCommand {
 
   Result<> print(const std::string& line);  // Errc::Closed: standard output is not writable
   void warn(const std::string& text);
+  void warn_of_other_databases();  // if there are any, and the command means `main` only by default
   const std::atomic<bool>& canceled() const { return canceled_; }
 
   const HistoryFlags flags;

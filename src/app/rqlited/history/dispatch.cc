@@ -118,6 +118,7 @@ void declare(const Subcommand& subcommand, config::FlagSet& flags, HistoryFlags&
 
 Result<> parse_values(const Texts& texts, const config::FlagSet& flags, HistoryFlags& out) {
   RQ_TRY(out.database, restore::parse_database(texts.database));
+  out.names_database = !texts.database.empty();
   RQ_TRY(out.timeline, restore::parse_timeline(texts.timeline));
   if (const RE2 pattern(out.match, RE2::Quiet); !pattern.ok())
     return fail(Errc::BadRequest, "-match is not a valid regular expression: " + pattern.error());

@@ -26,6 +26,13 @@ std::string excerpt(const std::string& line, const RE2& pattern) {
 
 }  // namespace
 
+bool sql_matches(std::string_view sql, const RE2& pattern) {
+  if (RE2::PartialMatch(sql, pattern)) return true;
+  static const RE2 kWhiteSpace(R"(\s{2,}|[\t\n\r\f])");
+  std::string spaced(sql);
+  return RE2::GlobalReplace(&spaced, kWhiteSpace, " ") > 0 && RE2::PartialMatch(spaced, pattern);
+}
+
 std::vector<std::string> full_lines(const history::Write& write) {
   std::vector<std::string> lines;
   for (const pb::Statement& statement : write.request.statements()) lines.push_back(history::to_text(statement));
@@ -39,7 +46,7 @@ std::vector<std::string> brief_lines(const history::Write& write, const RE2& pat
   std::vector<std::string> lines;
   const auto consider = [&](std::string_view sql, const std::string& line) {
     ++count;
-    if (!RE2::PartialMatch(sql, pattern) && !RE2::PartialMatch(line, pattern)) return;
+    if (!sql_matches(sql, pattern) && !RE2::PartialMatch(line, pattern)) return;
     if (++matches <= kExcerptsMax) lines.push_back(excerpt(line, pattern));
   };
   for (const pb::Statement& statement : write.request.statements()) {

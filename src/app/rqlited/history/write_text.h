@@ -5,11 +5,15 @@
 
 #include <cstddef>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "history/requests.h"
 
 namespace rq::app {
+
+// Also if the SQL has line breaks or several spaces where the pattern has one space.
+bool sql_matches(std::string_view sql, const RE2& pattern);
 
 // One line for each statement.
 std::vector<std::string> full_lines(const history::Write& write);
