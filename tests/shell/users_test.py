@@ -86,6 +86,15 @@ def test_a_refused_command_changes_nothing():
         assert node.login("app").request("GET", "/db/query?q=SELECT+1")[0] == 401
 
 
+def test_a_grant_for_something_that_does_not_exist_is_noted():
+    with SecureCluster(1) as cluster:
+        shell = cluster.start().shell
+        assert "exist" not in shell(*SHOP, "-e", ".user add eve read@shop:Orders query@tenant-* status")
+        assert "table ordrs does not exist" in shell("-e", ".grant eve read@shop:ordrs")
+        assert "database shp does not exist" in shell("-e", ".grant eve query@shp")
+        assert "database shpo does not exist" in shell("-e", ".user add bob query@shop --database shpo")
+
+
 def test_completion_confirmation_and_history():
     with SecureCluster(1) as cluster:
         node, profile = cluster.start().nodes[0], str(cluster.directory / "admin.toml")

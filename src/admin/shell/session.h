@@ -227,6 +227,7 @@ class Session {
   std::optional<Json> request_access(web::Request request, int* status = nullptr);  // nothing: an error was reported
   void warn(const std::string& text) const;
   void report_access_change(const Json& response, const std::string& text);
+  void note_missing_objects(const std::vector<std::string>& permissions, const std::string& database = {});
   void run_users(const std::string& argument);
   void run_user(const std::string& argument);
   void add_user(const std::string& name, const UserArguments& given);

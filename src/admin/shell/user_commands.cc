@@ -1,5 +1,6 @@
 // .users, .user, .grant, .revoke and .token (docs/shell.md#manage-users).
 #include <algorithm>
+#include <set>
 
 #include "base/database_name.h"
 #include "base/json_writer.h"
@@ -7,6 +8,7 @@
 #include "base/strings.h"
 #include "shell/confirm.h"
 #include "shell/effect.h"
+#include "shell/importer.h"
 #include "shell/session.h"
 #include "shell/user_text.h"
 
@@ -78,6 +80,23 @@ void Session::report_access_change(const Json& response, const std::string& text
        "Check with .users. If the change is urgent, stop each such node.");
 }
 
+// A permission may precede its database or table, but a misspelled name is more likely.
+void Session::note_missing_objects(const std::vector<std::string>& permissions, const std::string& database) {
+  std::set<std::string> objects{database};  // DATABASE or DATABASE:TABLE
+  for (const std::string& permission : permissions)
+    if (const std::size_t at = permission.find('@'); at != std::string::npos) objects.insert(permission.substr(at + 1));
+  for (const std::string& object : objects) {
+    const std::string name = object.substr(0, object.find(':'));
+    if (!is_database_name(name) && name != kMainDatabase) continue;
+    const std::string table = name == object ? "sqlite_schema" : object.substr(name.size() + 1);
+    const std::string sql = "SELECT 1 FROM " + quoted_name(table) + " LIMIT 0";
+    const Result<web::Response> response = client_.look_at_cluster("d/" + name + "/db/query?q=" + url_escaped(sql));
+    if (!response) continue;
+    if (lacks_database(response->body)) warn("the database " + name + " does not exist yet; .create makes it");
+    if (response->body.find("no such table") != std::string::npos) warn("the table " + table + " does not exist yet");
+  }
+}
+
 void Session::run_users(const std::string& argument) {
   if (!command_words(argument).empty()) return error(".users takes no argument; to add or drop a user, use .user");
   const std::optional<Json> access = request_access({.target = "access"});
@@ -112,6 +131,7 @@ void Session::add_user(const std::string& name, const UserArguments& given) {
   if (status != 201)
     return error("user " + name + " was added meanwhile, and now has the permissions of this command; check .users");
   print("User " + name + " created.\n");
+  note_missing_objects(permissions, database);
   if (!create_token(name, database.empty() ? database_of_permissions(permissions) : database, given))
     note("the user exists, but you have no token for it; run .token create " + name);
 }
@@ -148,6 +168,7 @@ void Session::change_permissions(const std::string& verb, const std::string& arg
     std::erase(held, permission);
     if (verb == "grant") held.push_back(permission);
   }
+  if (verb == "grant") note_missing_objects(named);
   std::ranges::sort(held);
   report_access_change(*response, "Permissions of " + name + ": " + (held.empty() ? "none" : joined(held, " ")));
 }

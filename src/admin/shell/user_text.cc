@@ -70,7 +70,12 @@ std::string url_escaped(std::string_view text) { return with_all_replaced(query_
 
 std::string DriverUrl::text() const {
   std::string url = tls ? "rqlites://" : "rqlite://";
-  url += url_escaped(user) + ":" + url_escaped(secret) + "@" + joined(hosts, ",") + "/" + database;
+  // Node.js prints a URL that has several ports in a warning, with its secret. So the default port is omitted.
+  std::vector<std::string> names;
+  names.reserve(hosts.size());
+  for (const std::string& host : hosts)
+    names.push_back(host.ends_with(":4001") ? host.substr(0, host.rfind(':')) : host);
+  url += url_escaped(user) + ":" + url_escaped(secret) + "@" + joined(names, ",") + "/" + database;
   if (tls && !ca_file.empty()) url += "?ca=" + with_all_replaced(url_escaped(ca_file), "%2F", "/");
   return url;
 }
