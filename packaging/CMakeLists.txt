@@ -56,6 +56,7 @@ file(GENERATE OUTPUT tarball.sh CONTENT "rm -rf ${tarball}
 cp static/rqlited static/rqlite static/rqbench ${tarball}/${CMAKE_INSTALL_BINDIR}
 cp /usr/share/doc/libc6-dev/copyright ${tarball}/${doc_dir}/copyright.glibc
 mkdir -p ../package
+rm -f ../package/rqlite-*-${CMAKE_SYSTEM_PROCESSOR}.tar.gz
 tar --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --sort=name -czf ../package/${tarball}.tar.gz ${tarball}
 rm -rf ${tarball}
 ")
