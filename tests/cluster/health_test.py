@@ -77,10 +77,10 @@ def test_the_remedies_name_only_commands_flags_and_routes_that_exist_and_every_c
         for method, path in re.findall(r"`(GET|POST|PATCH|DELETE) (\S+?)`", texts):
             status, body = node.request(method, path)
             assert status not in (404, 405) or "history" in body or "no such database" in body, (method, path, body)
-    flags = subprocess.run([BINARY, "-h"], capture_output=True, text=True, check=True).stderr
-    assert [one for one in re.findall(r" (-[a-z][-a-z]+[a-z])\b", texts) if one not in flags] == []
-    for command in re.findall(r"`rqlited ([a-z ]+)`", texts):
-        subprocess.run([BINARY, *command.split(), "-h"], capture_output=True, check=True)
+    subcommand = re.compile(r"`rqlited((?: [a-z]+)+)([^`]*)`")
+    for command, text in [("", subcommand.sub("", texts)), *subcommand.findall(texts)]:
+        flags = subprocess.run([BINARY, *command.split(), "-h"], capture_output=True, text=True, check=True).stderr
+        assert [one for one in re.findall(r" (-[a-z][-a-z]+[a-z])\b", text) if one not in flags] == [], command
     codes = set(re.findall(r'(?:Level::(?:Bad|Warning),\s+|\.code = )"(\w+)"', source)) - {"databases"}
     manual = (TOP / "docs/reference/findings.md").read_text().partition("## Codes")[2]
     assert codes == set(re.findall(r"(?m)^\| `(\w+)`", manual))
