@@ -35,10 +35,10 @@ def program() -> str:
     return str(folder / "tpcb")
 
 
-def url_of(node: Node) -> str:
+def url_of(node: Node, mode: str = "concurrent") -> str:
     security = node.security
     assert security
-    options = f"ca={security.certificate}&transaction_mode=concurrent"
+    options = f"ca={security.certificate}&transaction_mode={mode}"
     return f"rqlites://{security.user}:{security.password}@127.0.0.1:{node.http}/?{options}"
 
 
@@ -54,15 +54,22 @@ def rows_of(name: str, description: str, clients: int, pause_ms: int) -> list[Ro
 
         return tpcb.verified_on_postgres(postgres, run)
 
-    def measure(stand: Stand) -> Outcome:
+    def measure(stand: Stand, mode: str = "concurrent") -> Outcome:
         cluster = stand.cluster("compared-secure")
-        generator = tpcb.Generator([program(), "rqlitepp", url_of(cluster.leader)], pause_ms)
-        return tpcb.verified_on_cluster(cluster, generator, clients, stand.seconds, conflicts=True)
+        generator = tpcb.Generator([program(), "rqlitepp", url_of(cluster.leader, mode)], pause_ms)
+        return tpcb.verified_on_cluster(cluster, generator, clients, stand.seconds, conflicts=mode == "concurrent")
 
     baseline = Row(
         f"pgx-{name}@{clients}", f"PostgreSQL: {description}", GROUP, on_postgres, baseline=True, disk_gb=0.5
     )
-    return [baseline, Row(f"go-{name}@{clients}", description, GROUP, measure, baseline.name, disk_gb=0.3)]
+    locking = functools.partial(measure, mode="immediate")
+    return [
+        baseline,
+        Row(f"go-{name}@{clients}", description, GROUP, measure, baseline.name, disk_gb=0.3),
+        Row(
+            f"go-{name}-immediate@{clients}", f"{description}, immediate", GROUP, locking, baseline.name, disk_gb=0.3
+        ),
+    ]
 
 
 DRIVERS = [
