@@ -66,9 +66,7 @@ def rows_of(name: str, description: str, clients: int, pause_ms: int) -> list[Ro
     return [
         baseline,
         Row(f"go-{name}@{clients}", description, GROUP, measure, baseline.name, disk_gb=0.3),
-        Row(
-            f"go-{name}-immediate@{clients}", f"{description}, immediate", GROUP, locking, baseline.name, disk_gb=0.3
-        ),
+        Row(f"go-{name}-immediate@{clients}", f"{description}, immediate", GROUP, locking, baseline.name, disk_gb=0.3),
     ]
 
 
