@@ -123,6 +123,7 @@ def test_a_damaged_copy_is_replaced_before_its_node_is_ready():
         damage_log(third, "shop")
         third.start().wait_ready(PATIENCE)
         assert len(databases.trash(third)) == 1
+        assert third.request("GET", "/d/shop/readyz")[0] == 200  # other routes would be relayed to a complete copy
         assert Scoped(third, "shop").status("store.raft")["voter"]
         wait_for(lambda: may_stop(second), "n2 to be dispensable", PATIENCE)
         second.kill()

@@ -35,8 +35,11 @@ void Host::work(DatabaseId id, const catalog::Entry* entry, Step step, Done done
   Slot& slot = slots_.at(id);
   RQ_ASSERT(!slot.is_working());
   slot.files = Files::Working;
-  slot.facts = {
-      .recovery = slot.facts.recovery, .learner = slot.facts.learner, .open = true, .error = slot.facts.error};
+  slot.facts = {.recovery = slot.facts.recovery,
+                .learner = slot.facts.learner,
+                .open = true,
+                .error = slot.facts.error,
+                .damaged = slot.facts.damaged};
   const log::InScope entered(log::Scope::of(entry != nullptr ? entry->name : slot.copy->name()));
   slot.copy->begin(step, entry != nullptr ? *entry : catalog::Entry(),
                    [this, id, step, done = std::move(done)](const Result<>& outcome) {
