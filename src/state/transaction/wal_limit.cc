@@ -7,6 +7,8 @@ namespace rq::transaction {
 namespace {
 
 constexpr std::chrono::milliseconds kWhileHolding{2}, kWhileLarge{20}, kWhileSmall{250};  // between two looks
+// A small limit needs shorter intervals, or the WAL would pass it many times over between two looks.
+constexpr std::uint64_t kFastestBytesPerMillisecond = 1U << 20;
 // The apply thread may be busy with a long write.
 constexpr std::chrono::seconds kCheckpointWait{1};
 
@@ -82,7 +84,8 @@ WalLimit::Verdict WalLimit::look(const Facts& facts) {
     }
   }
   const auto idle_gap = facts.wal_bytes > bytes_ / 4 && oldest != SteadyTime::max() ? kWhileLarge : kWhileSmall;
-  return {.look_again = stage == Stage::Nobody ? idle_gap : kWhileHolding,
+  const std::chrono::milliseconds time_to_fill(bytes_ / kFastestBytesPerMillisecond);
+  return {.look_again = stage == Stage::Nobody ? std::clamp(time_to_fill, kWhileHolding, idle_gap) : kWhileHolding,
           .roll_back_long_transactions = too_large_since_ <= facts.now - patience_};
 }
 
