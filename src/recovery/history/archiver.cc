@@ -300,6 +300,7 @@ Result<bool> Archiver::write_segment(Writer& writer) {
     log::warn("history", "the previous leader was archiving, but its timeline is not in " + options_.config.location() +
                              "; is the archive shared by all nodes? Otherwise each holds only a part of the history");
   }
+  if (writer.timeline() && writer.contested()) options_.found_other_timelines();
   const std::lock_guard lock(mutex_);
   timeline_ = writer.timeline();
   contested_ = writer.contested();

@@ -37,6 +37,8 @@ class Archiver {
     std::function<AgreedScrub()> agreed_scrub;
     // Whether to archive a database that was never written, because other archives are found through this one.
     std::function<bool()> even_if_empty = nullptr;
+    // Called on the archiver's thread, repeatedly, while Status::needs_timeline_id holds.
+    std::function<void()> found_other_timelines = [] {};
   };
   // The archive is opened when this node first leads. A failure of that is retried like any other.
   static std::unique_ptr<Archiver> start(Options options, store::Store& store, const Clock& clock);

@@ -147,7 +147,6 @@ class History final : public Part {
     if (rebuild_) rebuild_->describe(copy);
     if (!archiver_) return;
     const history::Archiver::Status status = archiver_->status();
-    if (rebuild_ && status.needs_timeline_id) rebuild_->note_other_timelines();
     copy.mutable_history()->set_error(status.error);
     *copy.mutable_archive() = archive_in(status);
     if (catalog_) catalog_->describe(*copy.mutable_history());
@@ -234,7 +233,12 @@ class History final : public Part {
         return archive::open_storage(config, archive::Use::Write);
       }));
     const auto even_if_empty = [this] { return info_->is_main() && restore::has_more_than_main(*databases_, *node_); };
-    archiver_ = history::Archiver::start({config_, release, agreed_scrub, even_if_empty}, store, node_->clock());
+    // rebuild_ is set before the store starts, and so before the archiver has work.
+    const auto found_others = [this] {
+      if (rebuild_) rebuild_->note_other_timelines();
+    };
+    archiver_ = history::Archiver::start({config_, release, agreed_scrub, even_if_empty, found_others}, store,
+                                         node_->clock());
     if (info_->is_main())
       catalog_ = std::make_unique<restore::CatalogArchiver>(
           restore::CatalogArchiver::Options{"history", restore::timeline_cluster, "", config_.keep},
