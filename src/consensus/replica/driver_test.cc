@@ -622,32 +622,22 @@ TEST_F(DriverTest, VotersFollowADeadLeaderOneAfterTheOther) {
 }
 
 TEST_F(DriverTest, ACandidateRetriesOnceWhenARivalSplitsTheVote) {
-  const auto campaigns_after_request = [this](std::uint64_t term) {
-    driver.step({{.type = raft::MessageType::RequestVote, .from = RaftId{2}, .term = Term{term}}});
-    for (int round = 0; round < 5; ++round) run(50ms);
-    return engine->campaigns;
-  };
   start();
   become(raft::Role::Follower, 3, 2);
   become(raft::Role::Follower, 0, 2);
-  EXPECT_EQ(campaigns_after_request(2), 0);
+  EXPECT_EQ(campaigns_after({.type = raft::MessageType::RequestVote, .from = RaftId{2}, .term = Term{2}}), 0);
   become(raft::Role::Candidate, 0, 3);
-  EXPECT_EQ(campaigns_after_request(2), 0);
-  EXPECT_EQ(campaigns_after_request(3), 1);
+  EXPECT_EQ(campaigns_after({.type = raft::MessageType::RequestVote, .from = RaftId{2}, .term = Term{2}}), 0);
+  EXPECT_EQ(campaigns_after({.type = raft::MessageType::RequestVote, .from = RaftId{2}, .term = Term{3}}), 1);
 }
 
 TEST_F(DriverTest, APreCandidateRetriesWhenAVoterWithAShorterLogHasLostTheLeaderToo) {
-  const auto campaigns_after_request = [this](std::uint64_t last_index) {
-    driver.step({{.type = raft::MessageType::RequestPreVote, .from = RaftId{2}, .index = Index{last_index}}});
-    for (int round = 0; round < 5; ++round) run(50ms);
-    return engine->campaigns;
-  };
   start();
   become(raft::Role::Follower, 3, 2);
   become(raft::Role::PreCandidate, 0, 2);
   engine->now.last_index = Index{9};
-  EXPECT_EQ(campaigns_after_request(9), 0);
-  EXPECT_EQ(campaigns_after_request(8), 1);
+  EXPECT_EQ(campaigns_after({.type = raft::MessageType::RequestPreVote, .from = RaftId{2}, .index = Index{9}}), 0);
+  EXPECT_EQ(campaigns_after({.type = raft::MessageType::RequestPreVote, .from = RaftId{2}, .index = Index{8}}), 1);
 }
 
 TEST_F(DriverTest, ARestartedVoterAsksForPreVotesUntilItKnowsALeader) {

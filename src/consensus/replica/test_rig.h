@@ -179,6 +179,11 @@ class DriverTest : public ::testing::Test {
     ASSERT_TRUE(driver.start(std::move(from)));
   }
 
+  int campaigns_after(const raft::Message& message) {
+    driver.step({message});
+    for (int round = 0; round < 5; ++round) run(std::chrono::milliseconds(50));
+    return engine->campaigns;
+  }
   void become(raft::Role role, std::uint64_t leader, std::uint64_t term) {
     engine->now.role = role;
     engine->now.leader = RaftId{leader};
