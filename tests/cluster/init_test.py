@@ -198,8 +198,8 @@ def test_openssl_reads_the_revocation_and_an_id_is_never_reused():
 def test_a_url_names_the_database_of_its_user_and_prometheus_gets_the_alerts():
     with workstation():
         init("-hosts", "db1")
-        assert ":4001/shop?" in init("-add-user", "a", "-perms", "status,query@shop")
-        assert ":4001/?" in init("-add-user", "b", "-perms", "query@shop,query")
+        assert "@db1/shop?" in init("-add-user", "a", "-perms", "status,query@shop")
+        assert "@db1/?" in init("-add-user", "b", "-perms", "query@shop,query")
         [rules] = yaml.safe_load(Path("cluster/prometheus.yml").read_text())["rule_files"]
         example = Path(__file__).resolve().parents[2] / "examples/monitoring/alerts.yml"
         assert Path("cluster", rules).read_text() == example.read_text()

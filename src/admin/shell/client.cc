@@ -1,5 +1,6 @@
 #include "shell/client.h"
 
+#include <algorithm>
 #include <condition_variable>
 #include <ctime>
 #include <mutex>
@@ -8,6 +9,7 @@
 #include "shell/effect.h"
 #include "shell/interrupt.h"
 #include "web/retry_after.h"
+#include "web/url_text.h"
 
 namespace rq::shell {
 namespace {
@@ -35,19 +37,8 @@ Result<web::Endpoint> parse_host(std::string_view text, bool tls, std::uint16_t 
 }
 
 std::string query_escaped(std::string_view text) {
-  constexpr std::string_view kDigits = "0123456789ABCDEF";
-  std::string out;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    const bool plain = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
-                       c == '_' || c == '.' || c == '~';
-    if (plain)
-      out += c;
-    else if (c == ' ')
-      out += '+';
-    else
-      out.append(1, '%').append(1, kDigits[byte >> 4U]).append(1, kDigits[byte & 15U]);
-  }
+  std::string out = web::url_escaped(text, " ");
+  std::ranges::replace(out, ' ', '+');
   return out;
 }
 

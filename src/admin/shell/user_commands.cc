@@ -11,6 +11,7 @@
 #include "shell/importer.h"
 #include "shell/session.h"
 #include "shell/user_text.h"
+#include "web/url_text.h"
 
 namespace rq::shell {
 namespace {
@@ -21,7 +22,7 @@ constexpr std::string_view kTokenUsage = "usage: .token create NAME [--expires 9
 
 web::Request user_request(std::string method, const std::string& name, std::string body = {}) {
   return {.method = std::move(method),
-          .target = "access/users/" + url_escaped(name),
+          .target = "access/users/" + web::url_escaped(name),
           .headers = {{"Content-Type", "application/json"}},
           .body = std::move(body)};
 }
@@ -90,7 +91,8 @@ void Session::note_missing_objects(const std::vector<std::string>& permissions, 
     if (!is_database_name(name) && name != kMainDatabase) continue;
     const std::string table = name == object ? "sqlite_schema" : object.substr(name.size() + 1);
     const std::string sql = "SELECT 1 FROM " + quoted_name(table) + " LIMIT 0";
-    const Result<web::Response> response = client_.look_at_cluster("d/" + name + "/db/query?q=" + url_escaped(sql));
+    const Result<web::Response> response = client_.look_at_cluster("d/" + name +
+                                                                   "/db/query?q=" + web::url_escaped(sql));
     if (!response) continue;
     if (lacks_database(response->body)) warn("the database " + name + " does not exist yet; .create makes it");
     if (response->body.find("no such table") != std::string::npos) warn("the table " + table + " does not exist yet");
@@ -182,7 +184,8 @@ void Session::run_token(const std::string& argument) {
   if (equal_but_case(words[0], "revoke") && !given->expires) {
     // Proxies log the paths of requests.
     if (may_contain_secret(words[1])) return error("that is a secret, not the ID of a token; .users lists the IDs");
-    if (const auto response = request_access({.method = "DELETE", .target = "access/tokens/" + url_escaped(words[1])}))
+    if (const auto response = request_access(
+            {.method = "DELETE", .target = "access/tokens/" + web::url_escaped(words[1])}))
       report_access_change(*response, "Token " + words[1] + " revoked.");
     return;
   }
@@ -196,11 +199,11 @@ void Session::run_token(const std::string& argument) {
 }
 
 bool Session::create_token(const std::string& user, const std::string& database, const UserArguments& given) {
-  DriverUrl url{.tls = client_.current().tls,
-                .user = user,
-                .hosts = voter_addresses(),
-                .database = database,
-                .ca_file = settings_.ca_file};
+  web::DriverUrl url{.tls = client_.current().tls,
+                     .user = user,
+                     .hosts = voter_addresses(),
+                     .database = database,
+                     .ca_file = settings_.ca_file};
   web::Request request = user_request("POST", user,
                                       JsonObject().text_if_any("expires", given.expires.value_or("")).json());
   request.target += "/tokens";

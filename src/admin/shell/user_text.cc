@@ -5,16 +5,9 @@
 #include "base/database_name.h"
 #include "base/letters.h"
 #include "base/strings.h"
-#include "shell/client.h"
 
 namespace rq::shell {
 namespace {
-
-std::string with_all_replaced(std::string text, std::string_view from, std::string_view to) {
-  for (std::size_t at = text.find(from); at != std::string::npos; at = text.find(from, at + to.size()))
-    text.replace(at, from.size(), to);
-  return text;
-}
 
 std::string expiry_of(const Json& token) {
   if (!token.has("expires")) return "never";
@@ -64,20 +57,6 @@ std::string database_of_permissions(std::span<const std::string> permissions) {
     if (first.empty() && is_database_name(name)) first = name;
   }
   return first;
-}
-
-std::string url_escaped(std::string_view text) { return with_all_replaced(query_escaped(text), "+", "%20"); }
-
-std::string DriverUrl::text() const {
-  std::string url = tls ? "rqlites://" : "rqlite://";
-  // Node.js prints a URL that has several ports in a warning, with its secret. So the default port is omitted.
-  std::vector<std::string> names;
-  names.reserve(hosts.size());
-  for (const std::string& host : hosts)
-    names.push_back(host.ends_with(":4001") ? host.substr(0, host.rfind(':')) : host);
-  url += url_escaped(user) + ":" + url_escaped(secret) + "@" + joined(names, ",") + "/" + database;
-  if (tls && !ca_file.empty()) url += "?ca=" + with_all_replaced(url_escaped(ca_file), "%2F", "/");
-  return url;
 }
 
 bool may_contain_secret(std::string_view input) {

@@ -26,18 +26,6 @@ std::vector<std::string> permission_list(std::span<const std::string> words);
 // The database to which a user with these permissions connects; empty if `main` serves, or only patterns are named.
 std::string database_of_permissions(std::span<const std::string> permissions);
 
-// Percent-encoded for any part of a URL.
-std::string url_escaped(std::string_view text);
-
-struct DriverUrl {
-  bool tls = false;
-  std::string user, secret;
-  std::vector<std::string> hosts;  // HOST:PORT
-  std::string database, ca_file;   // each may be empty
-
-  [[nodiscard]] std::string text() const;
-};
-
 // Whether typed input has the secret of a token (auth/access.h), a driver URL with credentials, or --password.
 bool may_contain_secret(std::string_view input);
 

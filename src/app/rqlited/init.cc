@@ -11,6 +11,7 @@
 #include "base/strings.h"
 #include "discovery/leader_key.h"
 #include "setup/operations.h"
+#include "web/url_text.h"
 
 namespace rq::app {
 namespace {
@@ -127,9 +128,9 @@ std::string Init::install(const setup::Nodes& nodes) const {
 }
 
 std::string Init::url(const setup::Change& change, const std::string& user, const std::string& database) {
-  std::vector<std::string> addresses;
-  for (const setup::Node& node : change.nodes) addresses.push_back(to_string(node.host.http));
-  return "  rqlites://" + user + ":" + change.password + "@" + joined(addresses, ",") + "/" + database + "?ca=ca.pem\n";
+  web::DriverUrl url{.tls = true, .user = user, .secret = change.password, .database = database, .ca_file = "ca.pem"};
+  for (const setup::Node& node : change.nodes) url.hosts.push_back(to_string(node.host.http));
+  return "  " + url.text() + "\n";
 }
 
 std::string Init::rotation_steps(const setup::Change& change) const {
