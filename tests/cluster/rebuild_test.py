@@ -245,6 +245,25 @@ def test_an_archive_that_is_mounted_after_the_start_is_reported():
         assert old in wait_finding(node, "not_restored", severity="critical")["remedy"]
 
 
+def test_the_newest_users_decide_between_unrelated_timelines():
+    with SecureCluster(1) as cluster:
+        node = cluster.start().nodes[0]
+        write(node, "order")
+        former, old = add_user(node, "former"), sync(node)["timeline"]
+        reinstall(cluster, *RELEASED)
+        write(node.wait_ready(), "stray")
+        current = add_user(node, "current")
+        change(node, "PATCH", "/access/users/current", {"grant": ["all"]})
+        change(current, "DELETE", "/access/users/admin")
+        sync(current)
+        reinstall(cluster)
+        wait_finding(current, "awaits_rebuild")
+        assert node.request("POST", "/rebuild?empty")[0] == 401
+        current.json("POST", f"/rebuild?at=latest&timeline={old}")
+        assert former.rows("SELECT v FROM t") == [["order"]]
+        assert admitted(current) == [False]  # the restored data has its own users
+
+
 def test_a_released_configuration_starts_and_names_the_timeline_with_the_data():
     with SecureCluster(1, RELEASED) as cluster:
         node = cluster.start().nodes[0]

@@ -76,6 +76,7 @@ def test_a_refused_command_changes_nothing():
             (".revoke admin query", "does not have"),
             (".token create app --expires soon", "expires"),
             (".token revoke 0123", "token"),
+            (".token revoke rqt_0123", "that is a secret"),
             ("BEGIN;\n.user drop app", "inside a transaction"),
         ):
             output = shell("-e", command, status=1)

@@ -23,11 +23,11 @@ class Revocation : public ::testing::Test {
     if (!authority_) authority_ = *Authority::open(path_);
     ASSERT_TRUE(authority_->reload());
   }
-  RevocationCheck admit(const std::string& password = "secret") {
+  RevocationCheck admit(const std::string& password = "secret", std::string_view needed = "query") {
     std::promise<void> verified;
     authority_->identify("u", password, [&verified](const Result<Caller>&) { verified.set_value(); });
     verified.get_future().wait();
-    return revocation_check(*authority_, "u", password, [](const Caller& caller) { return caller.may("query"); });
+    return revocation_check(*authority_, "u", password, [needed](const Caller& caller) { return caller.may(needed); });
   }
 
  private:
@@ -44,6 +44,18 @@ TEST_F(Revocation, IsPermanent) {
   load(kPlain, R"("query")");
   EXPECT_TRUE(revoked());
   EXPECT_FALSE(admit()());
+}
+
+TEST_F(Revocation, ARunningQueryEndsWhenItsUserLosesAnyTable) {
+  for (const std::string wider : {R"("read@main:cards")", R"("query")"}) {
+    load(kPlain, R"("read@main:orders")");
+    const RevocationCheck revoked = admit("secret", kRead);
+    EXPECT_FALSE(revoked());
+    load(kPlain, R"("read@main:orders",)" + wider);
+    EXPECT_FALSE(revoked());
+    load(kPlain, R"("read@main:orders")");
+    EXPECT_TRUE(revoked()) << wider;
+  }
 }
 
 TEST_F(Revocation, AVerifiedHashSurvivesOtherChanges) {
