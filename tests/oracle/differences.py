@@ -50,6 +50,10 @@ def keeps_part(program, step, statement, result):
     return result.code == "SQLITE_CONSTRAINT_FOREIGNKEY" and not result.autocommit and "FAIL" in program.text()
 
 
+def keeps_rows_before_a_wrong_type(program, step, statement, result):
+    return result.code == "SQLITE_CONSTRAINT_DATATYPE" and not result.autocommit and result.wrote_rows
+
+
 def switches_foreign_keys(program, step, statement, result):
     switches = statement.kind == "pragma foreign_keys" and sets(statement) and not result.has_written
     return switches and result.began_in_transaction and step.via in ("execute", "batch", "cursor")
@@ -90,6 +94,8 @@ DIFFERENCES = {
     "If the user has only the permission `execute`, a query counts as a write and may stop before its "
     "last row.": fails_unseen,
     "A statement that stops with `FAIL` and also violates a foreign key is rolled back completely.": keeps_part,
+    "A statement that fails on a type in a `STRICT` table changes nothing. In a transaction, SQLite can keep the rows "
+    "that it had already written.": keeps_rows_before_a_wrong_type,
     "Outside a transaction, `defer_foreign_keys` may be reset after a different statement than "
     "in SQLite.": ends_deferring,
     "Reading any PRAGMA in a transaction starts the transaction's snapshot, as reading a table does.": early_snapshot,

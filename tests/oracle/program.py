@@ -114,6 +114,7 @@ class Result:
     rowid: int = 0
     new_changes: bool = False  # the statement changed the value of changes()
     new_rowid: bool = False  # and that of last_insert_rowid()
+    wrote_rows: bool = False  # in a table with rowids, even if they were then rolled back
     began_in_transaction: bool = False
     autocommit: bool = True  # afterwards
     may_write: bool = False  # by its text, or it has a syntax error

@@ -42,6 +42,8 @@ last_insert_rowid = function("last_insert_rowid", c_int64, c_void_p)
 bind_int = function("bind_int64", c_int, c_void_p, c_int, c_int64)
 bind_double = function("bind_double", c_int, c_void_p, c_int, c_double)
 bind_text = function("bind_text", c_int, c_void_p, c_int, c_char_p, c_int, c_void_p)
+UpdateHook = ctypes.CFUNCTYPE(None, c_void_p, c_int, c_char_p, c_char_p, c_int64)
+update_hook = function("update_hook", c_void_p, c_void_p, UpdateHook, c_void_p)
 column_count = function("column_count", c_int, c_void_p)
 column_name = function("column_name", c_char_p, c_void_p, c_int)
 column_type = function("column_type", c_int, c_void_p, c_int)
@@ -70,6 +72,9 @@ class Connection:
         flags = OPEN_READONLY if user == "query" else OPEN_READWRITE_CREATE
         assert open_v2(path.encode(), byref(self.db), flags, None) == 0
         extended_result_codes(self.db, 1)
+        self.updates = updates = []  # of the current statement
+        self.hook = UpdateHook(lambda *row: updates.append(row))
+        update_hook(self.db, self.hook, None)
         self.execute("PRAGMA synchronous=OFF")
 
     def close(self):
@@ -82,6 +87,7 @@ class Connection:
     def execute(self, sql, args=()):
         result, handle = Result(began_in_transaction=not self.autocommit), c_void_p()
         count, rowid = changes(self.db), last_insert_rowid(self.db)
+        self.updates.clear()
         status = prepare(self.db, sql.encode(), -1, byref(handle), None)
         if status == 0:
             for place, value in enumerate(args, 1):
@@ -95,6 +101,7 @@ class Connection:
         if status != DONE:
             result.code, result.message = "SQLITE_" + CODES[errcode(self.db)], errmsg(self.db).decode()
         finalize(handle)
+        result.wrote_rows = bool(self.updates)
         result.changes, result.rowid, result.autocommit = changes(self.db), last_insert_rowid(self.db), self.autocommit
         result.new_changes, result.new_rowid = result.changes != count, result.rowid != rowid
         return result
