@@ -15,7 +15,7 @@ def example(heading: str) -> str:
     return str(re.findall(r"^```\w+\n(.*?)^```$", section, re.M | re.S)[0])
 
 
-def driver_example(heading: str, page: str = "clients.md") -> str:
+def driver_example(heading: str, page: str) -> str:
     """The first code block after that heading of a page in docs/."""
     _, section = (TOP / "docs" / page).read_text(encoding="utf-8").split(f"\n## {heading}\n")
     return str(re.findall(r"^```\w+\n(.*?)^```$", section, re.M | re.S)[0])
