@@ -93,7 +93,7 @@ def test_a_cluster_with_an_earlier_release_has_one_engine_and_no_limit_for_write
 
         def engines():
             found = re.findall(r'"engine":\s*"(\w+)"', node.request("GET", "/db/proof")[1])
-            return set(found) if len(found) == 3 else None
+            return set(found) if len(found) == 3 and "0" * 16 not in found else None  # zero: no report yet
 
         assert len(wait_for(engines, "all nodes report their engine")) == 1, engines()
 
