@@ -87,9 +87,9 @@ Result<Origin> backup_origin(const std::string& file, database::Node& node, stor
     return find_earlier_backup(storage, target, node, store.is_untouched());
   };
   const auto users = [target, &node](archive::Storage& storage) -> Result<ArchivedUsers> {
-    RQ_TRY(const std::optional<archive::StoredFile> file,
+    RQ_TRY(const std::optional<archive::StoredFile> backup,
            archive::backup_before_cluster(storage, target.name, hex_text(cluster_label(node.record()))));
-    return file ? users_of_backup(target, storage, *file) : ArchivedUsers();
+    return backup ? users_of_backup(target, storage, *backup) : ArchivedUsers();
   };
   return Origin{.has_backups = true,
                 .open = [target] { return archive::open_main_backups(target, archive::Use::Read); },
