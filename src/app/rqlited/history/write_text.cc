@@ -27,7 +27,7 @@ std::string excerpt(const std::string& line, const RE2& pattern) {
 }  // namespace
 
 bool sql_matches(std::string_view sql, const RE2& pattern) {
-  if (RE2::PartialMatch(sql, pattern)) return true;
+  if (RE2::PartialMatch({sql.data(), sql.size()}, pattern)) return true;
   static const RE2 kWhiteSpace(R"(\s{2,}|[\t\n\r\f])");
   std::string spaced(sql);
   return RE2::GlobalReplace(&spaced, kWhiteSpace, " ") > 0 && RE2::PartialMatch(spaced, pattern);
