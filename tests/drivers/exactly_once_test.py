@@ -141,7 +141,8 @@ class Judge:
                     break
                 self.check(not parameters or response["rows"] == [parameters], "another request's response", response)
             if "error" in response and len(statements) > 1:
-                client.ask({"sql": "ROLLBACK", "parameters": []})
+                # After a statement was canceled only for being slow, the planned stall can hit this one.
+                client.ask({"sql": "ROLLBACK", "parameters": [], **({"cancel_after_ms": 2000} if options else {})})
             committed = [rows + written for rows in possible]
             if response.get("error") == "OUTCOME_UNKNOWN" and sql == statements[-1] != "ROLLBACK":
                 possible += committed
