@@ -1,6 +1,7 @@
 // Against real sockets: servers that are slow, silent, cut their answers, say too much, or have the wrong certificate.
 #include "web/client.h"
 
+#include <atomic>
 #include <future>
 
 #include "tls/test_certificates.h"
@@ -388,7 +389,7 @@ TEST_F(WebClientTls, ShowsItsCertificate) {
 }
 
 TEST_F(WebClientTls, TakesNoCutBodyForTheWhole) {
-  bool says_goodbye = false;
+  std::atomic<bool> says_goodbye = false;
   TestServer server(
       [&](Peer& peer) {
         (void)peer.request();
