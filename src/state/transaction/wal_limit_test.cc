@@ -110,6 +110,13 @@ TEST_F(WalLimitTest, TheNextAttemptNeedsGrowthOrARestart) {
   EXPECT_EQ(after(1ms), "transactions");
 }
 
+TEST_F(WalLimitTest, ASmallerLimitIsCheckedMoreOften) {
+  const auto interval = [&](std::uint64_t mib) { return WalLimit(mib << 20, 5s, {}).look(facts_).look_again; };
+  EXPECT_EQ(interval(1), 2ms);
+  EXPECT_EQ(interval(64), 64ms);
+  EXPECT_EQ(interval(1024), 250ms);
+}
+
 TEST_F(WalLimitTest, StopAdmitsEverybody) {
   bool admitted = false;
   reach_checkpoint();
