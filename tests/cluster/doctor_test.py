@@ -7,6 +7,7 @@ usage: doctor_test.py [name...]
 import contextlib
 import fcntl
 import http.server
+import json
 import os
 import ssl
 import subprocess
@@ -24,12 +25,12 @@ ENDLESS = "INSERT INTO t WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1
 ADMIN_HASH = "$2b$04$Hp0HYjTssNXliOEgN1J.TuY.PnBVuq8T/v0K/hQEZJZUcCk.jvOkW"
 
 
-def doctor(node, *flags, **variables):
+def doctor(node, *flags, prefix=(), **variables):
     """Runs doctor with the flags of `node`. Returns the exit code and the output, which never has a password."""
     own = ["-node-id", node.id, "-http-addr", node.http_addr, "-raft-addr", node.raft_addr, *node.args]
     environment = {name: value for name, value in os.environ.items() if not name.startswith("RQLITE_")}
     done = subprocess.run(
-        [BINARY, "doctor", *own, *flags, node.dir],
+        [*prefix, BINARY, "doctor", *own, *flags, node.dir],
         env=environment | variables,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -195,6 +196,22 @@ def test_a_cluster_that_has_not_formed_has_not_lost_its_quorum():
         wait_for(lambda: node.json("GET", "/nodes") == {}, "an empty membership")
         code, output = doctor(node)
         assert code == 1 and "is not a member of a cluster yet" in output and "quorum" not in output, output
+
+
+def test_an_archive_that_another_user_created_is_a_problem():
+    """A follower whose UID differs from the leader's would otherwise fail only after a failover."""
+    unprivileged = ["setpriv", "--inh-caps=-all", "--bounding-set=-dac_override"] if os.geteuid() == 0 else []
+    for sub, foreign in (({"name": "shop/history"}, "shop"), ({"name": "shop"}, "shop/.tmp"), ({}, ".tmp")):
+        with folder() as (base, nodes):
+            shared, settings = Path(base, "shared"), Path(base, "history.json")
+            (shared / foreign).mkdir(parents=True)
+            settings.write_text(json.dumps({"type": "file", "sub": {"dir": str(shared), **sub}}))
+            node = make(base, nodes, "n1", ["-history", str(settings)])
+            code, output = doctor(node, prefix=unprivileged)
+            assert code == 0 and f"-history writes to {shared}\n" in output, output
+            (shared / foreign).chmod(0o555)
+            code, output = doctor(node, prefix=unprivileged)
+            assert code == 1 and f"cannot write to {shared / foreign};" in output and "same UID" in output, output
 
 
 def test_a_directory_of_rqlite_is_not_a_problem():

@@ -8,6 +8,7 @@
 
 #include "app/rqlited/security.h"
 #include "archive/age_keys.h"
+#include "archive/directory_storage.h"
 #include "archive/object_storage.h"
 #include "base/expand.h"
 #include "changes/sink.h"
@@ -32,6 +33,18 @@ std::string given_path(const config::Options& options, std::string_view flag) {
 std::filesystem::path nearest_existing(std::filesystem::path path) {
   while (path.has_relative_path() && ::access(path.c_str(), F_OK) != 0) path = path.parent_path();
   return path;
+}
+
+bool can_create_files_in(const std::filesystem::path& directory) {
+  return ::access((directory / ".").c_str(), W_OK | X_OK) == 0;
+}
+
+// The archive's directories belong to the user of the first leader, and a follower does not use them until it leads.
+Result<> check_shared_archive(const std::filesystem::path& root) {
+  const std::filesystem::path existing = nearest_existing(root / archive::kTemporaryDirectory);
+  if (can_create_files_in(existing)) return {};
+  return fail(Errc::Io, "this user (UID " + std::to_string(::geteuid()) + ") cannot write to " + existing.string() +
+                            "; all nodes must run with the same UID, which must own the archive");
 }
 
 class ModuleFiles {
@@ -77,8 +90,7 @@ class ModuleFiles {
 
   // The node creates a missing directory. rqlite-install reads the finding, and lets the service write there.
   Result<> writable(const std::string& directory) {
-    const std::filesystem::path existing = nearest_existing(directory);
-    if (::access((existing / ".").c_str(), W_OK | X_OK) != 0)
+    if (!can_create_files_in(nearest_existing(directory)))
       return fail(Errc::Io, "the directory " + directory + " does not exist, or this user cannot write to it");
     findings_.push_back({ops::Finding::Level::Ok, "files", flag_ + " writes to " + directory});
     return {};
@@ -94,7 +106,9 @@ class ModuleFiles {
     RQ_TRY(const archive::HistoryConfig config, restore::read_history_config(path, std::getenv));
     warn_of(config.remarks);
     if (!config.key_file.empty()) RQ_CHECK(archive::read_age_keys(config.key_file));
-    return storage(config.target, archive::Content::History, use);
+    RQ_CHECK(storage(config.target, archive::Content::History, use));
+    if (config.target.type == "file" && use == archive::Use::Write) return check_shared_archive(config.location());
+    return {};
   }
   Result<> history(const std::string& path) { return archive_file(path, archive::Use::Write); }
   Result<> history_source(const std::string& path) { return archive_file(path, archive::Use::Read); }

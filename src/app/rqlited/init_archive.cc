@@ -40,7 +40,8 @@ class ArchivePacker {
                        "stores them in the nodes' files.\n";
     if (config.target.type == "file") {
       packed_.archive.directory = config.target.options.at("dir");
-      packed_.steps += "  Mount the shared directory " + packed_.archive.directory + ", writable by the user rqlite.\n";
+      packed_.steps += "  Mount the shared directory " + packed_.archive.directory +
+                       ", writable by the user rqlite. That user needs the same UID on every machine.\n";
     }
     return packed_;
   }

@@ -19,7 +19,6 @@ namespace {
 
 using FileStatus = struct stat;
 
-constexpr const char* kTemporaryDirectory = ".tmp";
 constexpr auto kAbandonedAfter = std::chrono::hours(1);
 constexpr auto kCleanupInterval = std::chrono::minutes(10);
 constexpr std::size_t kReadBytes = std::size_t{256} << 10;

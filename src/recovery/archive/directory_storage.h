@@ -20,6 +20,8 @@
 
 namespace rq::archive {
 
+inline constexpr const char* kTemporaryDirectory = ".tmp";
+
 using LinkCall = std::function<int(const char* from, const char* to)>;  // link(2); tests imitate other file systems
 
 // Use::Write creates the root, and checks that it is writable. With Use::Read it must exist.
