@@ -86,7 +86,9 @@ def _settings(match: re.Match[str], overrides: Mapping[str, object]) -> Settings
     files = [options.get(name) for name in ("ca", "cert", "key")]
     uses_tls = scheme.lower() == "rqlites"
     if any(files) and not uses_tls:
-        raise InterfaceError("ca, cert and key need TLS, which rqlites:// enables")
+        raise InterfaceError(
+            "ca, cert and key need TLS, which rqlites:// enables, or the option tls in SQLAlchemy and Django"
+        )
     user, _, password = credentials.partition(":")
     login = base64.b64encode(f"{unquote(user)}:{unquote(password)}".encode()).decode()
     return Settings(
