@@ -10,7 +10,8 @@ as_root() {
   fi
 }
 
-apt_get() { as_root env DEBIAN_FRONTEND=noninteractive apt-get -qq -o Dpkg::Use-Pty=0 "$@"; }
+# Waits for another installation, such as the unattended upgrade of a new machine.
+apt_get() { as_root env DEBIAN_FRONTEND=noninteractive apt-get -qq -o Dpkg::Use-Pty=0 -o DPkg::Lock::Timeout=600 "$@"; }
 
 # shellcheck source=/dev/null
 os_release() { (. "${RQ_OS_RELEASE:-/etc/os-release}" && echo "${!1:-}") 2> /dev/null || true; }
