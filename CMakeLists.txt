@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 3.25)
 project(rqlitepp VERSION 10.0.0 LANGUAGES C CXX)
-set(RQ_RELEASE 5)  # our own number (docs/upgrading.md#releases); the version above is that of the API
+set(RQ_RELEASE 6)  # our own number (docs/upgrading.md#releases); the version above is that of the API
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
