@@ -71,7 +71,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //  14: pb::Session.since; loaded idempotency records do not count as expired; leaders honor pb::Request.relay_id.
 //  15: pb::Unit.parts; temporary tables and triggers; the exact check of rebuilds; ALTER COLUMN of only a type name.
 //  16: lists of tables omit sqlite_rq_once; all members keep MembershipRecord::access.
-inline constexpr std::uint32_t kNewestApplyRules = 16;
+//  17: conditional loads; all members accept membership changes above 64 KiB.
+inline constexpr std::uint32_t kNewestApplyRules = 17;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -113,6 +114,8 @@ inline constexpr std::uint32_t kLinearLoads = 15;          // the first whose lo
 inline constexpr std::uint32_t kTypeOnlyAlter = 15;        // the first whose ALTER COLUMN skips a needless check
 inline constexpr std::uint32_t kHiddenRecords = 16;        // the first whose lists of tables omit sqlite_rq_once
 inline constexpr std::uint32_t kReplicatedUsers = 16;      // the first whose members all know auth/access.h
+inline constexpr std::uint32_t kConditionalLoads = 17;     // the first whose loads can require an unchanged state
+inline constexpr std::uint32_t kLargeAttachments = 17;     // the first whose members all accept them above 64 KiB
 
 // How often an image has replaced the database, as by a load or a rewind, modulo kLoadCounts.
 inline constexpr std::uint32_t kLoadCounts = 64;
