@@ -86,6 +86,8 @@ enum class CallType : std::uint8_t {
   ReadRound = 47,
   InDatabase = 48,  // only on the wire: wraps a call that travels on a connection of `main`
   Access = 49,
+  HistoryProbe = 50,
+  BackupProbe = 51,
 };
 
 struct Options {

@@ -322,6 +322,7 @@ void Database::interrupt() {
   node_->stop_parking();
   if (store_) store_->interrupt();
   if (api_) api_->stop_workers();
+  for (const auto& part : std::views::reverse(parts_)) part->flush();
 }
 
 void Database::close() {

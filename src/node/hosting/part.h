@@ -2,9 +2,9 @@
 // /status and its threads. It is a class in a file of its own, and a line in
 // app/rqlited/parts.cc (CONTRIBUTING.md#adding-a-part).
 //
-// The functions are called in the order in which they stand, the parts in the order of the list; stop() and finish()
-// the other way round. All but backlog(), put_health() and the two for /status are called at most once, and one after
-// the other.
+// The functions are called in the order in which they stand, the parts in the order of the list; stop(), flush() and
+// finish() the other way round. All but backlog(), put_health() and the two for /status are called at most once, and
+// one after the other.
 #pragma once
 
 #include <functional>
@@ -108,6 +108,8 @@ class Part {
   virtual std::string backlog(Index index, cluster::Handover handover) { return (void)index, (void)handover, ""; }
   // Ends what runs, within a second. The core still works: requests are answered, the database is open.
   virtual void stop() {}
+  // No log entry begins to be applied any more, but the log is still readable. It saves what the last ones require.
+  virtual void flush() {}
   // The core has stopped.
   virtual void finish() {}
 };
