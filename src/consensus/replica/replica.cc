@@ -743,6 +743,8 @@ void Replica::apply_entry(const raft::Entry& entry, std::span<std::shared_ptr<ra
     const Result<>& result = *attempt;
     if (result) {
       if (stalled) unstall(entry.index);
+      if (std::ranges::any_of(waiters, [](const auto& waiter) { return waiter != nullptr; }))
+        acknowledged_.store(entry.index.value, std::memory_order_release);
       return set_applied(entry.index, entry.term);
     }
     if (!stalled) shown_to_ = entry.index;  // what was looked at was for another one

@@ -175,6 +175,8 @@ class Replica {
   bool leads_alone() const { return only_voter_.load(std::memory_order_acquire) && may_serve_weak(); }
   RaftId leader() const { return RaftId{leader_id_.load(std::memory_order_acquire)}; }
   Index applied() const { return Index{applied_.load(std::memory_order_acquire)}; }
+  // The last applied entry whose proposers this process has told its result. No leader can stop it or an earlier one.
+  Index acknowledged() const { return Index{acknowledged_.load(std::memory_order_acquire)}; }
   Term applied_term() const { return Term{applied_term_.load(std::memory_order_relaxed)}; }
   // As of the raft thread's last step; 0 after the log has failed.
   Term term() const { return Term{term_.load(std::memory_order_relaxed)}; }
@@ -325,6 +327,7 @@ class Replica {
   std::atomic<bool> stopping_{false}, leader_{false}, serves_weak_{false}, only_voter_{false}, apply_stopped_{false};
   std::atomic<SteadyTime::rep> raft_passed_{0};  // when the raft thread was seen last
   std::atomic<std::uint64_t> leader_id_{0}, applied_{0}, applied_term_{0}, term_{0}, commit_{0}, start_target_{0};
+  std::atomic<std::uint64_t> acknowledged_{0};
   std::atomic<SteadyTime::rep> leader_contact_{0};  // 0: never
   std::atomic<bool> log_is_full_{false};
   std::atomic<std::uint64_t> handed_over_{0};       // newest entry on its way to the apply thread

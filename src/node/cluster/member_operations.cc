@@ -1,5 +1,7 @@
 #include "cluster/member_operations.h"
 
+#include <algorithm>
+
 #include "base/log.h"
 #include "cluster/join_rules.h"
 #include "cluster/peer_call.h"
@@ -199,7 +201,8 @@ void MemberOperations::remove_here(const std::string& node_id, Done done) {
 }
 
 void MemberOperations::after_backlog(Handover handover, SteadyTime deadline, std::function<void()> then) {
-  poll_backlog(handover, replica_.view().commit, deadline, std::move(then));
+  // The commit index of view() can be 200 ms old.
+  poll_backlog(handover, std::max(replica_.commit(), replica_.applied()), deadline, std::move(then));
 }
 
 void MemberOperations::poll_backlog(Handover handover, Index index, SteadyTime deadline, std::function<void()> then) {
