@@ -9,7 +9,9 @@ import zipfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from disaster_harness import reinstall
 from harness import BINARY, OLD_BINARY, SHORT_TIMEOUTS, mixed, run_tests, wait_for
+from health_harness import wait_finding
 from revocation_test import Client
 from routes_test import REQUESTS
 from secure_cluster import SecureCluster
@@ -175,6 +177,44 @@ def test_a_database_takes_its_grants_with_it_and_a_load_changes_no_user():
         assert any('requested POST "/db/load", user="admin"' in one.log() for one in nodes)
 
 
+def add_analysts_until_refused(node, tables):
+    """Returns how many were added, and the refusal."""
+    grants = [f"read@main:report_table_of_the_shop_{number:05}" for number in range(tables)]
+    for count in range(100):
+        status, text = node.request("PUT", f"/access/users/analyst{count}", {"perms": grants})
+        if status != 201:
+            return count, (status, text)
+    raise AssertionError("the users have no limit")
+
+
+def test_the_users_can_take_a_mebibyte_and_are_still_managed_and_restored():
+    with SecureCluster() as cluster:
+        nodes, node = cluster.start().nodes, cluster.followers()[0]
+        assert node.request("PUT", "/databases/shop")[0] == 201
+        shop = add_user(node, "shop", "query@shop")["secret"]
+        count, (status, text) = add_analysts_until_refused(node, 2000)
+        assert status == 409 and "1 MiB" in text, text
+        assert count == (1 << 20) // (2000 * len('"read@main:report_table_of_the_shop_00000",'))
+        rotated = change(node, "POST", "users/app/tokens")["secret"]
+        change(node, "DELETE", "tokens/file:app")
+        assert node.request("DELETE", "/databases/shop")[0] == 200
+
+        def check():
+            cluster.start().settle()
+            assert statuses(nodes, "app", rotated) == [200] * 3
+            assert statuses(nodes, "app") == statuses(nodes, "shop", shop) == [401] * 3
+
+        cluster.shell("-e", "CREATE TABLE t(v)")
+        cluster.outgrow_log()
+        node.wipe()
+        check()
+        cluster.shell("-e", ".sync --all")
+        reinstall(cluster)
+        wait_finding(nodes[0], "awaits_rebuild")
+        cluster.shell("-e", ".rebuild latest")
+        check()
+
+
 @contextlib.contextmanager
 def two_nodes(binary=BINARY, second_has_auth=True):
     with folder() as (base, nodes):
@@ -205,6 +245,19 @@ def test_changes_wait_for_the_end_of_an_upgrade():
             old = make(base, nodes, "n3", [], ADMIN)
             old.binary = OLD_BINARY
             old.start(join=[first.raft_addr]).wait_log("does not support this cluster's users")
+
+
+@mixed(since=5, until=5)
+def test_the_users_exceed_64_kib_only_after_an_upgrade():
+    with two_nodes(OLD_BINARY) as (old, new):
+        assert old.request("POST", "/leader?wait", {"id": new.id})[0] == 200
+        count, (status, text) = add_analysts_until_refused(old, 500)
+        assert (count, status) == (3, 409) and "upgraded" in text, (count, text)
+        old.stop()
+        old.binary = BINARY
+        old.start().wait_ready()
+        wait_for(lambda: new.json("GET", "/db/proof")["apply_rules"] >= 17, "the feature version")
+        add_user(new, "large", *(f"read@main:table_{number}" for number in range(5000)))
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@ namespace {
 constexpr std::uint8_t kVersion = 1;
 constexpr std::uint8_t kJoint = 1;
 constexpr std::size_t kStepsMax = 64;
-constexpr std::size_t kContextMax = 64 * 1024;
+constexpr std::size_t kContextMax = 8U << 20;  // the users and the catalog together; 64 KiB below feature version 17
 
 template <class T>
 void put(std::string& out, T value) {

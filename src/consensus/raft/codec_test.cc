@@ -57,8 +57,8 @@ TEST(ConfChangeCodec, RefusesWhatItDoesNotKnow) {
 }
 
 TEST(ConfChangeCodec, RefusesTooMuchContext) {
-  EXPECT_TRUE(decode_conf_change(encode({.context = std::string(64 * 1024, 'x')})));
-  EXPECT_EQ(errc(decode_conf_change(encode({.context = std::string(64 * 1024 + 1, 'x')}))), Errc::TooLarge);
+  EXPECT_TRUE(decode_conf_change(encode({.context = std::string(8U << 20, 'x')})));
+  EXPECT_EQ(errc(decode_conf_change(encode({.context = std::string((8U << 20) + 1, 'x')}))), Errc::TooLarge);
 }
 
 }  // namespace

@@ -201,7 +201,9 @@ class DiskLog final : public Log {
   Result<> make_file(std::uint64_t capacity);
   Result<> sync_newest();
   std::uint64_t next_capacity() const;
-  bool is_oversized(std::uint64_t capacity) const { return capacity / 4 > segment_limit_; }
+  // Each segment begins with a copy of the membership, which has the users and must not fill it.
+  std::uint64_t least_capacity() const { return 4 * std::uint64_t{state_.membership.members.size()}; }
+  bool is_oversized(std::uint64_t capacity) const { return capacity / 4 > std::max(segment_limit_, least_capacity()); }
   std::string compose(const Batch& batch, Segment& segment);
   std::string path_of(std::string_view name) const { return dir_ + "/" + std::string(name); }
   tl::unexpected<Error> stop(const Error& why);
@@ -420,7 +422,8 @@ std::uint64_t DiskLog::next_capacity() const {
                                                  : std::min(segments_.back().capacity * 2, options_.segment_bytes_max);
   const Result<std::uint64_t> free = disk_.free_bytes(dir_);
   const std::uint64_t least = std::min<std::uint64_t>(options_.segment_bytes_first, 1u << 20);
-  return std::min(free ? std::max(std::min(wanted, *free / 8), least) : wanted, segment_limit_);
+  return std::max(std::min(free ? std::max(std::min(wanted, *free / 8), least) : wanted, segment_limit_),
+                  least_capacity());
 }
 
 void DiskLog::limit_segments(std::uint64_t bytes) {
@@ -465,7 +468,7 @@ Result<> DiskLog::prepare_spare() {
 Result<> DiskLog::begin_segment(std::unique_lock<std::mutex>& lock, std::uint64_t needed, bool may_be_small) {
   if (const Result<> synced = sync_newest(); !synced) return stop(synced.error());
   spare_made_.wait(lock, [this] { return spare_ != Spare::Making; });
-  needed += kSegmentHeaderBytes + kVoteReserve;
+  needed += kSegmentHeaderBytes + kVoteReserve + record_bytes(encode(state_.membership).size());
   if (spare_ != Spare::Ready || spare_capacity_ < needed) {
     std::uint64_t capacity = std::max(next_capacity(), needed);
     spare_ = Spare::None;  // make_file() takes a smaller one away

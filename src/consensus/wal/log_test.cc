@@ -229,6 +229,16 @@ TEST(Log, SurvivesACutAtEveryByteOfTheLastBatch) {
 }
 
 // A snapshot replaces a log: what power leaves of it is all that was before, or the snapshot with its membership.
+TEST(Log, ALargeMembershipIsNotCopiedForEachEntry) {
+  MemoryDisk disk;
+  const Log::Opened opened = must_open(disk);
+  const Membership large{Index{1}, {.voters = {RaftId{7}}}, std::string(2 * kSmall.segment_bytes_max, 'm')};
+  ASSERT_TRUE(opened.log->append({.entries = {entry(1, 1, "first")}, .membership = large}));
+  for (std::uint64_t index = 2; index < 100; ++index)
+    ASSERT_TRUE(opened.log->append({.entries = {entry(index, 1, std::string(100, 'x'))}}));
+  EXPECT_LE(disk.list(kDir)->size(), 3U);
+}
+
 TEST(Log, ASnapshotMarkIsNeverThereWithoutItsMembership) {
   for (const int entries : {0, 1, 60}) {  // 60: an old tail reaches beyond the snapshot
     const bool empty = entries == 0;

@@ -8,7 +8,7 @@ namespace rq::access {
 namespace {
 
 constexpr std::size_t kNameBytesMax = 128, kChangesRemembered = 64;
-constexpr std::size_t kSlackBytes = std::size_t{64} << 10U;  // of kBytesMax, for changes that take access away
+constexpr std::size_t kSlackBytes = std::size_t{64} << 10U;  // beyond kBytesMax, so that secrets can be rotated
 
 Result<> check_new_name(std::string_view name) {
   const auto forbidden = [](char c) {
@@ -128,9 +128,10 @@ Result<auth::Access> apply(auth::Access access, const Change& change, const Lead
   access.changed_ms = leader.now_ms;
   access.recent_changes.push_back(change.id());
   if (access.recent_changes.size() > kChangesRemembered) access.recent_changes.erase(access.recent_changes.begin());
-  const bool adds = change.kind() == Change::PUT_USER || change.kind() == Change::CREATE_TOKEN ||
-                    !change.grant().empty();
-  if (encode(access).size() > kBytesMax - (adds ? kSlackBytes : 0))
+  // Access can always be taken away, even though remembering that can take a few bytes.
+  const bool is_token = change.kind() == Change::CREATE_TOKEN;
+  const bool adds = change.kind() == Change::PUT_USER || is_token || !change.grant().empty();
+  if (adds && encode(access).size() > kBytesMax + (is_token ? kSlackBytes : 0))
     return fail(Errc::AlreadyExists,
                 "the cluster's users have reached the limit of 1 MiB; drop users or revoke tokens");
   return access;

@@ -87,8 +87,11 @@ TEST_F(ChangeRules, ADropRemovesGrantsUnlessTheUserMayCreateTheDatabase) {
 TEST_F(ChangeRules, AccessCanBeTakenAwayAtTheLimits) {
   for (std::size_t i = 0; i < kTokensMax; ++i) EXPECT_FALSE(send("POST", "users/admin/tokens"));
   EXPECT_EQ(send("POST", "users/admin/tokens"), Errc::AlreadyExists);
-  access_.dropped.insert(std::string(kBytesMax - 20'000, 'x'));
+  access_.dropped.insert(std::string(kBytesMax, 'x'));
   EXPECT_EQ(send("PUT", "users/new", R"({"perms":[]})"), Errc::AlreadyExists);
+  EXPECT_FALSE(send("POST", "users/app/tokens"));
+  access_.dropped.insert(std::string(kBytesMax, 'y'));
+  EXPECT_EQ(send("POST", "users/app/tokens"), Errc::AlreadyExists);
   EXPECT_FALSE(send("DELETE", "tokens/file:app"));
 }
 

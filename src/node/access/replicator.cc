@@ -23,7 +23,7 @@ constexpr const char* kNotUpgraded = "users cannot be changed until all nodes ha
 
 bool is_final(Errc code) {
   return code == Errc::BadRequest || code == Errc::NotFound || code == Errc::AlreadyExists ||
-         code == Errc::Unauthorized || code == Errc::Unsupported;
+         code == Errc::Unauthorized || code == Errc::Unsupported || code == Errc::TooLarge;
 }
 
 bool may_have_committed(const Error& error) {

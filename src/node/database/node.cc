@@ -11,6 +11,7 @@
 #include "database/forwarded_sql.h"
 #include "database/parts.h"
 #include "database/sql_permission.h"
+#include "executor/settings.h"
 #include "transaction/transactions.h"
 
 namespace rq::database {
@@ -429,6 +430,15 @@ Result<> Node::may_boot() const {
 void Node::attach(replica::Attachments next, replica::ConfDone done) {
   store::Store* const store = store_if_open();
   if (store == nullptr) return done(fail_without_effect(Errc::NotOpen));
+  // An earlier release stops at a larger membership change.
+  constexpr std::size_t kContextMaxOfRelease5 = 64U << 10;
+  if (!store->has_feature_version(executor::kLargeAttachments) &&
+      replica::attachment_context(view().self(), view().cluster_id(), next).size() > kContextMaxOfRelease5)
+    return done(store->applied() <= Index{1}
+                    ? fail_without_effect(Errc::Busy, "the node does not know the feature version yet; retry")
+                    : fail_without_effect(Errc::AlreadyExists,
+                                          "the users and the list of databases cannot exceed 64 KiB until all nodes "
+                                          "have been upgraded; finish the upgrade, and retry"));
   store->replica().attach(std::move(next), clock_.now() + cluster::kMembershipTimeout, std::move(done));
 }
 
