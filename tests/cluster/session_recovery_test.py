@@ -13,6 +13,7 @@ from pathlib import Path
 
 from failover_test import session, with_table
 from harness import SHORT_TIMEOUTS, Cluster, assert_equal_databases, run_tests, wait_for
+from secure_nodes import basic
 
 
 def with_key(node, key, *statements, token=None):
@@ -150,6 +151,34 @@ def cause_of_refusal(node, statement):
         connection.request("POST", "/db/session", json.dumps([statement]))
         response = connection.getresponse()
         return response.status, response.getheader("X-Rqlite-Cause")
+
+
+def test_a_resend_that_is_turned_away_has_an_unknown_effect():
+    def send(path, key=None, sql="INSERT INTO t VALUES(1)", password="secret"):
+        headers = {**basic("admin", password), **({"Idempotency-Key": key} if key else {})}
+        with contextlib.closing(http.client.HTTPConnection(node.host, node.http, timeout=30)) as connection:
+            connection.request("POST", path + "&timeout=100ms", json.dumps([sql]), headers)
+            response = connection.getresponse()
+            return response.status, response.getheader("X-Rqlite-Effect")
+
+    with Cluster(2, args=SHORT_TIMEOUTS) as cluster:
+        everybody = {"username": "*", "perms": ["join", "status", "ready", "leader-ops", "databases"]}
+        users = Path(cluster.base, "users.json")
+        users.write_text(json.dumps([{"username": "admin", "password": "secret", "perms": ["all"]}, everybody]))
+        for one in cluster.nodes:
+            one.args += ["-auth", str(users)]
+        node, other = cluster.start().nodes
+        assert node.request("PUT", "/databases/shop", {"nodes": [other.id]})[0] == 201
+        other.kill()
+        wait_for(lambda: not node.ready(), "the loss of the quorum")
+        for session_of in ("/db/session?exact", "/d/shop/db/session?exact"):
+            assert send(session_of, "k") == send(session_of + "&request_number=2&repeat", "k") == (503, "unknown")
+            assert send(session_of) == send(session_of + "&request_number=1", "k") == (503, "none")
+            assert send(session_of, "k", "SELECT 1") == (503, "none")
+        for path in ("/db/session?exact", "/db/execute?exact"):
+            assert send(path, "k", password="revoked") == (401, "unknown")
+            assert send(path, password="revoked") == (401, "none")
+        assert send("/db/execute?tx=" + "a" * 32 + "-1", sql="COMMIT", password="revoked") == (401, "unknown")
 
 
 def test_typed_parameters_keep_their_type():

@@ -13,8 +13,10 @@
 #include "base/letters.h"
 #include "base/json_writer.h"
 #include "base/log.h"
+#include "command/transaction.h"
 #include "http/api_answers.h"
 #include "http/dry_run.h"
+#include "http/idempotency_key.h"
 #include "http/large_body.h"
 #include "http/session_cookie.h"
 
@@ -393,6 +395,11 @@ const Route* Api::locate(const std::shared_ptr<Exchange>& exchange, Call& call) 
     return respond_error(*exchange, 400, kNoDryRun), nullptr;
   if (!reads && dry_run_field(in.body).value_or(false))
     return respond_error(*exchange, 400, route.traits.dry_run ? kDryRunInBody : kNoDryRun), nullptr;
+  // Until the handler has read the statements, a refusal says nothing about an earlier attempt.
+  const Parameters& parameters = target->parameters;
+  const bool resent = parameters.repeat || command::Ticket::parse(parameters.tx) ||
+                      (may_be_resend(in.idempotency_key, parameters) && !route.traits.only_asks);
+  if (resent && in.method == "POST" && !route.traits.opener) exchange->effect = WriteEffect::Unknown;
   call.exchange = exchange;
   call.target = *std::move(target);
   call.credentials = {};

@@ -144,4 +144,8 @@ pb::Once once_of(std::string_view user, std::string_view key, const pb::Request&
   return once;
 }
 
+bool may_be_resend(const std::optional<std::string>& key, const Parameters& parameters) {
+  return key && (parameters.repeat || !parameters.request_number);
+}
+
 }  // namespace rq::http

@@ -2,11 +2,13 @@
 // (draft-ietf-httpapi-idempotency-key-header-07). Pure.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "base/result.h"
 #include "command/command.pb.h"
+#include "http/request_target.h"
 
 namespace rq::http {
 
@@ -16,5 +18,8 @@ Result<std::string> parse_idempotency_key(std::string_view value);
 // What travels with the request. Equal for requests that ask for the same in the same form, through whichever node, of
 // whichever version, they come (docs/formats/command.md).
 pb::Once once_of(std::string_view user, std::string_view key, const pb::Request& request);
+
+// Whether a write with this key may have been sent before. A driver numbers its requests, and marks a resend.
+bool may_be_resend(const std::optional<std::string>& key, const Parameters& parameters);
 
 }  // namespace rq::http

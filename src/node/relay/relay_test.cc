@@ -88,6 +88,10 @@ TEST(RetryRules, ARefusedRequestMayBeTheResendOfAWrite) {
   };
   EXPECT_FALSE(unknown("/d/x/db/execute", R"(["DELETE FROM t"])"));
   EXPECT_TRUE(unknown("/d/x/db/execute", R"(["DELETE FROM t"])", "k"));
+  EXPECT_TRUE(unknown("/d/x/db/session", R"(["DELETE FROM t"])", "k"));
+  EXPECT_TRUE(unknown("/d/x/db/session?request_number=2&repeat", R"(["DELETE FROM t"])", "k"));
+  EXPECT_FALSE(unknown("/d/x/db/session?request_number=1", R"(["DELETE FROM t"])", "k"));
+  EXPECT_FALSE(unknown("/d/x/db/session", R"(["SELECT 1"])", "k"));
   EXPECT_FALSE(unknown("/d/x/db/execute?tx=begin", R"(["DELETE FROM t", "COMMIT"])"));
   EXPECT_TRUE(unknown("/d/x/db/execute?tx=" + std::string(32, 'a') + "-1", R"(["DELETE FROM t", "COMMIT"])"));
   EXPECT_FALSE(unknown("/db/session?session=s", R"(["BEGIN; DELETE FROM t; COMMIT"])"));

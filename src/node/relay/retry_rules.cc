@@ -12,6 +12,7 @@
 #include "hrana/protocol.h"
 #include "hrana/steps.h"
 #include "http/body_parser.h"
+#include "http/idempotency_key.h"
 #include "http/request_target.h"
 #include "session/script.h"
 #include "session/state.h"
@@ -153,8 +154,10 @@ bool needs_write_id(const http::Request& request) {
 }
 
 WriteEffect effect_of_refusal(const http::Request& request) {
-  const bool has_key = request.idempotency_key && kind_of(request) == routing::Kind::IdempotentWrite;
   const Result<http::Target> target = http::parse_target(request.target);
+  const bool of_session = target && route_of(*target) == "/db/session";
+  const bool has_key = target && http::may_be_resend(request.idempotency_key, target->parameters) &&
+                       kind_of(request) == (of_session ? routing::Kind::Write : routing::Kind::IdempotentWrite);
   const std::optional<Scripts> scripts = target ? scripts_of(request, *target) : std::nullopt;
   const bool continues = scripts && (scripts->scope == session::Scope::Session ||
                                      command::Ticket::parse(target->parameters.tx).has_value());

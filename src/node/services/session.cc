@@ -21,6 +21,7 @@
 #include "http/idempotency_key.h"
 #include "relay/retry_rules.h"
 #include "session/permission.h"
+#include "session/resend.h"
 #include "sql/code_names.h"
 
 namespace rq::services {
@@ -299,6 +300,15 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     return session::code_name(without_effect(failure)) == "SQLITE_BUSY" ? 503 : 0;
   }
 
+  // Of a statement that has failed. If it was turned away, an earlier request with its key may have stored it.
+  [[nodiscard]] WriteEffect effect_of(std::size_t i) const {
+    const session::Outcome& outcome = report_.outcomes[i];
+    if (!outcome.failure || outcome.effect() != WriteEffect::None) return outcome.effect();
+    const bool may_be_resent = http::may_be_resend(recovery_.idempotency_key, parameters_) &&
+                               !session::only_reads(script_.statements[i].facts.text, session::Scope::NewSession);
+    return routing::effect_of_refusal(outcome.failure->code, {.may_be_resent = may_be_resent});
+  }
+
   // Clients retry after Retry-After by themselves. That must not prolong a wait for a lock, or a doomed transaction.
   [[nodiscard]] bool may_lack_memory(const Error& failure) const {
     const MemoryBudget::Reservation& memory = exchange_->memory;
@@ -319,7 +329,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
         return around_.api.respond(*exchange_, 409, http::kText, *why + "\n", "X-Rqlite-Cause: stale\r\n");
       }
       if (const int status = failure ? refusal_status(*failure) : 0; status != 0) {
-        exchange_->effect = failure->effect;
+        exchange_->effect = effect_of(0);
         if (status != 503) return around_.api.respond_error(*exchange_, status, failure->text());
         std::string headers = "X-Rqlite-Cause: " + std::string(command::cause_name(*failure)) + "\r\n";
         if (may_lack_memory(*failure)) headers += http::kRetryAfter;
@@ -377,7 +387,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     out.append(R"(,"length":)").append(std::to_string(script_.statements[i].facts.text.size()));
     if (const session::Outcome& outcome = report_.outcomes[i]; outcome.failed()) {
       out.append(R"(,"code":")").append(code_of(outcome, recovery_));
-      out.append(R"(","effect":")").append(effect_name(outcome.effect())).append("\"");
+      out.append(R"(","effect":")").append(effect_name(effect_of(i))).append("\"");
     } else if (outcome.result.columns.size != 0) {  // RETURNING: the result has only the rows
       if (outcome.result.affected != 0)
         out.append(R"(,"rows_affected":)").append(std::to_string(outcome.result.affected));

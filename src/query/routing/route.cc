@@ -160,7 +160,9 @@ bool blames_request(Errc code) {
 
 WriteEffect effect_of_refusal(Errc why, const Request& request) {
   if (!request.may_be_resent || request.kind == Kind::Read) return WriteEffect::None;
-  return request.kind != Kind::Transaction && blames_request(why) ? WriteEffect::None : WriteEffect::Unknown;
+  // The secret may have been revoked after an earlier attempt.
+  const bool never_ran = request.kind != Kind::Transaction && blames_request(why) && why != Errc::Unauthorized;
+  return never_ran ? WriteEffect::None : WriteEffect::Unknown;
 }
 
 Error after_waiting(Error last) {
