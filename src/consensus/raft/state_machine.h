@@ -30,6 +30,8 @@ class Waiter {
   // The fate is known not to be "applied here": Errc::LeadershipLost (unknown outcome), NotLeader, LeaderNotFound,
   // Busy, NotOpen, TooLarge (had no effect).
   virtual void failed(const Error& error) = 0;
+  // Whether its client no longer waits for the outcome. Called from any thread, also after the waiter was notified.
+  virtual bool abandoned() const { return false; }
 };
 
 // One committed group entry, decoded: the proposals that were waiting together.

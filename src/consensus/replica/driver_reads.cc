@@ -1,13 +1,9 @@
 // The linearizable reads of the Driver: who confirms them, and what they wait for afterward.
 #include "replica/driver.h"
 
+#include "replica/unapplied_writes.h"
+
 namespace rq::replica {
-namespace {
-
-// So that a query usually sees what a follower has already shown, as in its change stream.
-constexpr auto kQueryWaitsForCommit = std::chrono::milliseconds(50);
-
-}  // namespace
 
 void Driver::read_index(ReadDone done, SteadyTime deadline) {
   add_read({.done = std::move(done), .deadline = deadline});

@@ -75,6 +75,7 @@ class Replica::Shell final : public Outputs {
         item.entry.payload = nullptr;  // read again when its turn comes
       else
         replica_.apply_bytes_.fetch_add(bytes, std::memory_order_relaxed);
+      if (!item.waiters.empty()) replica_.unapplied_.add(item, replica_.apply_progress());
       replica_.apply_inbox_.post(ApplyInput(std::move(item)));
     }
   }

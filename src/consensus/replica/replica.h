@@ -40,6 +40,7 @@
 #include "replica/driver.h"
 #include "replica/log_outline.h"
 #include "replica/running_entry.h"
+#include "replica/unapplied_writes.h"
 #include "wal/log.h"
 
 namespace rq::replica {
@@ -106,6 +107,10 @@ class Replica {
   void read_index(ReadDone done, SteadyTime deadline);  // these two: as in Driver
   void confirm_query(ReadDone done, SteadyTime deadline, RaftId follower = {});
   void wait_applied(Index index, SteadyTime deadline, ReadDone done);
+  // What confirm_query() does not wait for, although no client waits for it either.
+  std::vector<AbandonedWrite> abandoned_writes() const {
+    return applied() >= commit() ? std::vector<AbandonedWrite>() : unapplied_.abandoned(apply_progress());
+  }
   void step(std::vector<raft::Message>&& messages);
   void peer_dead(RaftId peer);
   void unreachable(RaftId peer);
@@ -292,6 +297,7 @@ class Replica {
   void apply_entry(const raft::Entry& entry, std::span<std::shared_ptr<raft::Waiter>> waiters);
   Result<> try_apply(const raft::Entry& entry, std::span<const std::shared_ptr<raft::Waiter>> waiters);
   void set_applied(Index index, Term term);
+  UnappliedWrites::Progress apply_progress() const { return {applied(), clock_.now(), apply_stopped_.load()}; }
   void post_read(Read&& read);
   void wait_applied(Index index, TimedRead&& read);
   void release_waits(bool all);
@@ -315,6 +321,7 @@ class Replica {
   Mailbox<WalInput> wal_inbox_;
   Mailbox<ApplyInput> apply_inbox_;
   std::deque<ApplyInput> behind_;  // apply thread: taken from the inbox, in order
+  UnappliedWrites unapplied_;
   // Whoever waits for an index has it from the apply thread, or its time from the raft thread, however long an entry
   // takes.
   std::mutex waits_mutex_;  // guards the two below

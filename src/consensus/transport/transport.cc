@@ -35,6 +35,7 @@ constexpr int kCallLinksMax = 8;
 constexpr std::size_t kCallLinkBusy = 256 * 1024;
 constexpr auto kProbeEvery = Milliseconds(500), kProbeTime = Milliseconds(1500);
 constexpr auto kRedialAfter = std::chrono::seconds(1);  // TCP doubles its own pauses
+constexpr auto kLongCall = Milliseconds(50);
 constexpr auto kCallerLook = Milliseconds(100);        // at whether the answer to a call is still waited for
 constexpr auto kIdleCloseAsking = std::chrono::seconds(45);
 constexpr std::uint32_t kRaftStream = 1, kBypassStream = 2;
@@ -111,6 +112,7 @@ class TransportImpl final : public Transport, public Endpoint {
     std::function<void(Result<std::string>)> done;
     std::shared_ptr<Link> link;  // sent on
     bool retried = false;
+    SteadyTime begun;
     SteadyTime probe_at = SteadyTime::max();
   };
   struct State {          // outlives this object
@@ -167,6 +169,8 @@ class TransportImpl final : public Transport, public Endpoint {
   void check_calls();
   void probe_receiver(const std::string& addr);
   void finish_call(std::uint32_t id, Result<std::string> result);
+  void check_caller(std::uint32_t id);
+  void check_oldest_callers();
   void tell_abandoned(std::uint32_t id);
   void abandon_call(std::uint32_t id, Error why);
   void call_dialed(const std::string& addr, const DialError& error, std::shared_ptr<Link> link);
@@ -659,6 +663,7 @@ void TransportImpl::call(const std::string& addr, CallType type, std::string pay
                        done = std::move(done)]() mutable {
     --state->posted_calls;
     if (state->closed) return done(fail_without_effect(Errc::Closed, "node is stopping"));
+    if (type == CallType::ReadRound || type == CallType::Sql || type == CallType::Transaction) check_oldest_callers();
     TransportImpl& carrier = type == CallType::ReadRound ? main_ : *this;
     carrier.add_call({.caller = this,
                       .addr = addr,
@@ -672,7 +677,7 @@ void TransportImpl::call(const std::string& addr, CallType type, std::string pay
 void TransportImpl::add_call(Call&& call) {
   std::uint32_t id = ++next_call_;
   while (id == 0 || calls_.contains(id)) id = ++next_call_;
-  const SteadyTime now = std::chrono::steady_clock::now();
+  const SteadyTime now = call.begun = std::chrono::steady_clock::now();
   // No election tells us that the receiver of these has stopped responding.
   call.patience.probes |= call.type == CallType::Hrana || call.type == CallType::Relay;
   if (call.patience.probes && call.patience.canceled) call.probe_at = now + kProbeEvery;
@@ -711,12 +716,28 @@ void TransportImpl::check_calls() {
       abandon_call(id, {Errc::Timeout, "i/o timeout"});
       continue;
     }
-    if (call.link && call.patience.canceled && call.patience.canceled()) {
-      call.patience.canceled = nullptr;
-      tell_abandoned(id);
-    }
+    check_caller(id);
     if (now >= call.probe_at) probe_receiver(call.addr);
     watch(call, now);
+  }
+}
+
+void TransportImpl::check_caller(std::uint32_t id) {
+  Call& call = calls_.at(id);
+  if (!call.link || !call.patience.canceled || !call.patience.canceled()) return;
+  call.patience.canceled = nullptr;
+  tell_abandoned(id);
+}
+
+// A client that gives up a long write may query immediately. The leader must then know that it has left.
+void TransportImpl::check_oldest_callers() {
+  constexpr int kCheckedMax = 64;
+  const SteadyTime long_ago = std::chrono::steady_clock::now() - kLongCall;
+  auto call = calls_.begin();
+  for (int checked = 0; checked < kCheckedMax && call != calls_.end() && call->second.begun < long_ago; ++checked) {
+    const std::uint32_t id = call->first;
+    check_caller(id);
+    call = calls_.upper_bound(id);
   }
 }
 

@@ -116,8 +116,10 @@ void FollowerReads::serve(const pb::ReadRoundRequest& request, const cluster::Pe
   pb::ReadRoundResponse response;
   for (const pb::ReadRoundRequest::Client& client : request.clients()) response.add_permitted(permits(client));
   auto respond = [this, term = store_.leader_term(), response = std::move(response),
-                  responder](const Result<Index>& confirmed) mutable {
+                  linearizable = request.linearizable(), responder](const Result<Index>& confirmed) mutable {
     if (!confirmed) return responder->reply(fail(confirmed.error()));
+    // The follower then forwards its reads, and this node decides which of them wait.
+    if (linearizable && !store_.replica().abandoned_writes().empty()) response.clear_permitted();
     if (const Result<> serves = store_.check_weak_reads(); !serves) return responder->reply(fail(serves.error()));
     const replica::Holds::Position position = store_.replica().holds().position();
     if (!term || term != store_.leader_term()) return responder->reply(fail(Errc::NotLeader));

@@ -662,6 +662,7 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
   job->store_ = this;
   count(job->request);
   job->facts_ = facts;
+  job->queued_ = job->request.once().batch() != 0;
   // A VACUUM among other statements is checked after them, because they may delete rows.
   const bool one_statement = job->request.statements_size() == 1 && (facts & sql::kMany) == 0;
   if ((facts & sql::kVacuum) != 0 && one_statement && replica_->is_leader()) {

@@ -66,14 +66,16 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   void applied(command::Outcome&& outcome) final;
   command::Progress* reports_to() final { return &progress_; }
   void failed(const Error& error) final;
+  bool abandoned() const final { return queued_ || canceled(); }
 
  private:
   friend class Store;
   virtual void finished(Result<command::Outcome>&& result) = 0;  // must not block
   void release_claim();
 
-  Store* store_ = nullptr;   // these two are set once, by Store::run()
+  Store* store_ = nullptr;   // these three are set once, by Store::run()
   std::uint32_t facts_ = 0;  // sql::examine()
+  bool queued_ = false;      // a batch of queued writes, whose clients have their responses or may time out
   // What it holds in the store.
   Term claim_;  // executor::RelayedWrites::claim()
   transaction::Gate::Pass pass_;

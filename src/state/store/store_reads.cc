@@ -117,14 +117,16 @@ void Store::read_linearizable(const std::shared_ptr<SqlJob>& job) {
   if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
   const SteadyTime deadline = clock_.now() + job->options.linearizable_timeout;
   list(*job, Waits::Apply);
+  const auto read = [this, job, term = read_term_of(*replica_)](const auto& waited) {
+    if (!waited) return job->finish(fail(waited.error()));
+    if (!job->on_net_thread([this, job, term] { read_now(job, term); })) read_in_pool(job, {.term = term});
+  };
   replica_->confirm_query(
-      [this, job, term = read_term_of(*replica_)](const Result<Index>& index) {
-        if (!index) {
-          if (index.error().code == Errc::Timeout && index.error().cause != Cause::NotApplied)
-            return job->finish(fail(Errc::LeaderNotFound));
-          return job->finish(fail(index.error()));
-        }
-        if (!job->on_net_thread([this, job, term] { read_now(job, term); })) read_in_pool(job, {.term = term});
+      [this, job, read, deadline, commit = replica_->commit()](const Result<Index>& index) {
+        if (!index && index.error().code == Errc::Timeout && index.error().cause != Cause::NotApplied)
+          return job->finish(fail(Errc::LeaderNotFound));
+        if (!index || *index >= commit) return read(index);
+        transactions_->abandoned_writes().wait(job->request, deadline, read);
       },
       deadline);
 }

@@ -47,6 +47,7 @@ class UnitWaiter final : public executor::SqlWaiter {
     pass_->answered(&error);
     commit_->failed(error);
   }
+  [[nodiscard]] bool abandoned() const override { return commit_->abandoned(); }
 
  private:
   const std::shared_ptr<SharedPass> pass_;

@@ -140,6 +140,7 @@ class OpenTransaction::Commit final : public executor::SqlWaiter {
     pass_.failed(error);
     transaction_->commit_failed(error);
   }
+  bool abandoned() const override { return transaction_->client_gone(); }
 
  private:
   const std::shared_ptr<OpenTransaction> transaction_;
@@ -158,6 +159,7 @@ class OpenTransaction::ConcurrentCommit final : public Committer::Commit {
     transaction_->committed(outcome);
   }
   void failed(const Error& error) override { transaction_->commit_failed(error); }
+  bool abandoned() const override { return transaction_->client_gone(); }
 
  private:
   const std::shared_ptr<OpenTransaction> transaction_;
@@ -294,7 +296,7 @@ bool OpenTransaction::next_statement() {
   return pragma ? become_concurrent(*pragma) : begin_statement();
 }
 
-bool OpenTransaction::begin_statement() {
+bool OpenTransaction::run_statement() {
   if (!reader_) return know_leadership();
   return then(view_ ? &OpenTransaction::find_uses : &OpenTransaction::read);
 }
@@ -314,47 +316,6 @@ bool OpenTransaction::become_concurrent(const sql::StatementFacts& pragma) {
 }
 
 // ---- the first state that it sees
-
-// The answer may be as old as the transaction: what was acknowledged before it began is applied here then.
-bool OpenTransaction::know_leadership() {
-  step_ = &OpenTransaction::take_connection;
-  asked_ = {};
-  if (ground_.replica.leads_alone() || (is_current() && ground_.replica.may_serve_weak())) return true;
-  Leadership before = Leadership::Open;
-  meeting_.arrange();
-  {
-    const std::lock_guard lock(mutex_);
-    if (leadership_ == Leadership::Known && ground_.replica.may_serve_weak()) return true;
-    before = std::exchange(leadership_, Leadership::Awaited);
-  }
-  if (before != Leadership::Asked) ask_leadership();
-  return meeting_.is_second();
-}
-
-// A transaction that may write waits for a pending schema change as long as it can. If it read the old schema, its
-// first write would fail.
-void OpenTransaction::ask_leadership() {
-  replica::Replica& replica = ground_.replica;
-  const SteadyTime asked = ground_.clock.now();
-  auto confirmed = [self = shared_from_this(), &replica, asked, commit = replica.commit(),
-                    term = replica.holds().leader_term()](Result<Index> index) {
-    const bool only_lags = !index && index.error().cause == Cause::NotApplied && term &&
-                           term == replica.applied_term() && term == replica.holds().leader_term();
-    if (only_lags) index = replica.applied();
-    if (index && *index >= commit) self->ground_.current_as_of = asked;  // for all that were open by then
-    {
-      const std::lock_guard lock(self->mutex_);
-      // An error that nobody waits for is old news: it is asked once more.
-      const Leadership after = index ? Leadership::Known : Leadership::Open;
-      if (std::exchange(self->leadership_, after) != Leadership::Awaited) return;
-    }
-    self->asked_ = index ? Result<>() : fail(index.error());
-    self->answered();
-  };
-  if (read_only_ || !ground_.gate.may_change_schema())
-    return replica.confirm_query(std::move(confirmed), asked + leadership_timeout_);
-  replica.read_index(std::move(confirmed), asked + leadership_timeout_);
-}
 
 bool OpenTransaction::take_connection() {
   if (!asked_) {
@@ -986,6 +947,11 @@ void OpenTransaction::end_if_revoked() {
   }
   if (std::ranges::any_of(checks, [](const auto& revoked) { return revoked && revoked(); }))
     end(command::rolled_back(Cause::Revoked, std::string(kRevoked)));
+}
+
+bool OpenTransaction::client_gone() const {
+  const std::lock_guard lock(mutex_);
+  return !call_ || call_->canceled();
 }
 
 void OpenTransaction::end_if_disconnected() {

@@ -37,6 +37,7 @@
 #include "sql/row_pieces.h"
 #include "sql/statement_facts.h"
 #include "sql/table_use.h"
+#include "transaction/abandoned_writes.h"
 #include "transaction/committer.h"
 #include "transaction/gate.h"
 #include "sql/statements.h"
@@ -116,6 +117,7 @@ struct TransactionGround {
   Committer& committer;
   Views& views;
   WalLimit& wal_limit;
+  AbandonedWrites& abandoned_writes;
   const Clock& clock;
   sql::EncoderChoice encoders;
   Rng& rng;  // thread-safe
@@ -186,9 +188,8 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   // Steps, and what they end with.
   bool begin_request();
   bool next_statement();
-  bool begin_statement();
+  bool run_statement();
   bool become_concurrent(const sql::StatementFacts& pragma);
-  bool know_leadership();
   bool take_connection();
   bool begin_reading();
   bool read();
@@ -223,7 +224,14 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   executor::PrivateView::Limits view_limits();
   void set_working(bool working);
 
+  // What its snapshot must contain (open_transaction_snapshot.cc).
+  bool begin_statement();
+  bool abandoned_writes_awaited();
+  bool check_unseen_tables();
+  bool know_leadership();
   void ask_leadership();
+
+  bool client_gone() const;  // of the request in progress
   bool is_current() const { return ground_.current_as_of.load() > opened_; }
   void ask_connection();
   void take_statement();
@@ -302,6 +310,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool turn_for_this_ = false;                // it was asked for by the statement under way
   sql::TableUse uses_;                        // of all statements so far
   sql::TableUse use_;                         // of the one under way
+  sql::TableSet unseen_;                      // changed by abandoned writes that its snapshot lacks
   bool settings_only_ = true, sets_ = false;  // so far; the one under way is a setting at the very beginning
   bool view_is_old_ = false;                  // it was begun by an earlier request
   bool has_read_ = false;                     // something was read without a view

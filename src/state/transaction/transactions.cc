@@ -121,6 +121,7 @@ Transactions::Transactions(const TransactionOptions& options, Surroundings aroun
               .committer = *committer_,
               .views = views_,
               .wal_limit = wal_limit_,
+              .abandoned_writes = abandoned_writes_,
               .clock = around_.clock,
               .encoders = around_.encoders,
               .rng = rng_,

@@ -54,6 +54,7 @@ class Transactions {
   void run(std::shared_ptr<TransactionCall> call);
 
   WalLimit& wal_limit() { return wal_limit_; }  // for readers other than transactions, on any node
+  AbandonedWrites& abandoned_writes() { return abandoned_writes_; }  // for linearizable queries outside of them
 
   void leadership_ended();  // ends all
   // Before a leadership transfer: calls `then` when no transaction is open, or after TransactionOptions::drain. New
@@ -109,6 +110,7 @@ class Transactions {
   SystemRng rng_;
   Views views_;
   WalLimit wal_limit_;
+  AbandonedWrites abandoned_writes_{around_.replica, around_.pool};
   CommitterHost committer_host_;
   const std::shared_ptr<Committer> committer_;
   TransactionCounts counts_;
