@@ -11,7 +11,7 @@
   <artifactId>driver-spring</artifactId>
   <version>1</version>
   <dependencies>
-    <dependency><groupId>rqlitepp</groupId><artifactId>rqlitepp-jdbc</artifactId><version>0.1.0</version></dependency>
+    <dependency><groupId>rqlitepp</groupId><artifactId>rqlitepp-jdbc</artifactId><version>6.0.0</version></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-data-jpa</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-flyway</artifactId></dependency>
     <dependency><groupId>org.hibernate.orm</groupId><artifactId>hibernate-community-dialects</artifactId></dependency>

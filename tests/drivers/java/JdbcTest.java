@@ -110,6 +110,8 @@ public final class JdbcTest {
     }
 
     private static void settings() throws SQLException {
+        java.sql.Driver driver = DriverManager.getDriver(url);
+        equal(db.getMetaData().getDriverVersion(), driver.getMajorVersion() + "." + driver.getMinorVersion() + ".0");
         Properties properties = new Properties();
         properties.putAll(Map.of("foreign_keys", false, "date_class", "text"));
         try (Connection own = DriverManager.getConnection(url + "?foreign_keys=on", properties)) {

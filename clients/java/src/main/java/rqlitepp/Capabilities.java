@@ -11,8 +11,9 @@ abstract class Capabilities implements DatabaseMetaData, Unwrappable {
     // The product. Frameworks choose their SQL dialect by its name.
     @Override public String getDatabaseProductName() { return "SQLite"; }
     @Override public String getDriverName() { return "rqlite++ JDBC"; }
-    @Override public String getDriverVersion() { return "0.1"; }
-    @Override public int getDriverMinorVersion() { return 1; }
+    @Override public String getDriverVersion() { return Driver.RELEASE + ".0.0"; }
+    @Override public int getDriverMajorVersion() { return Driver.RELEASE; }
+    @Override public int getDriverMinorVersion() { return 0; }
     @Override public String getIdentifierQuoteString() { return "\""; }
     @Override public String getSQLKeywords() {
         return "ABORT,ANALYZE,ATTACH,AUTOINCREMENT,CONFLICT,DETACH,EXPLAIN,GLOB,INDEX,INDEXED,ISNULL,LIMIT,"
@@ -139,7 +140,6 @@ abstract class Capabilities implements DatabaseMetaData, Unwrappable {
     @Override public boolean generatedKeyAlwaysReturned() { return false; }
 
     // No fixed limits, and no functions for escapes.
-    @Override public int getDriverMajorVersion() { return 0; }
     @Override public String getNumericFunctions() { return ""; }
     @Override public String getStringFunctions() { return ""; }
     @Override public String getSystemFunctions() { return ""; }

@@ -15,6 +15,9 @@ import java.util.logging.Logger;
  * transaction is replayed on another node, or fails with SQLSTATE 40001; see {@link Transactions}.
  */
 public final class Driver implements java.sql.Driver {
+    /** The number of the release, which is the major version. */
+    static final int RELEASE = 6;
+
     static {
         try {
             DriverManager.registerDriver(new Driver());
@@ -45,12 +48,12 @@ public final class Driver implements java.sql.Driver {
 
     @Override
     public int getMajorVersion() {
-        return 0;
+        return RELEASE;
     }
 
     @Override
     public int getMinorVersion() {
-        return 1;
+        return 0;
     }
 
     @Override
