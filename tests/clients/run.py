@@ -146,7 +146,7 @@ CLIENTS = {
     # The dialect depends on sqlite3 without using it; the install script would compile SQLite.
     "knex": Npm("libsql-knex", "knex", "@libsql/knex-libsql", "--ignore-scripts"),
     "drizzle-kit": Npm("libsql-drizzle-kit", "drizzle-kit", "drizzle-orm", "@libsql/client"),
-    "prisma": Prisma("libsql-prisma", "prisma", "@prisma/client", "@prisma/adapter-libsql"),
+    "prisma": Prisma("libsql-prisma", "@prisma/client", "prisma@7", "@prisma/adapter-libsql"),
     "libsql-client": Python("libsql_client_test.py", "libsql-client"),
     "libsql": Python("libsql_test.py", "libsql"),
     "sqlalchemy-libsql": Python("sqlalchemy_libsql_test.py", "sqlalchemy-libsql"),

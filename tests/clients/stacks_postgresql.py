@@ -49,7 +49,7 @@ def install_prisma(folder: str) -> Installed:
     node, prisma = tool("node"), Path(folder, "node_modules/prisma")
     shutil.copytree(f"{HERE}/move-prisma", folder, dirs_exist_ok=True)
     if not prisma.exists():
-        packages = ["prisma", "@prisma/client", "@prisma/adapter-pg", "@prisma/adapter-libsql"]
+        packages = ["prisma@7", "@prisma/client", "@prisma/adapter-pg", "@prisma/adapter-libsql"]
         call("npm install", [tool("npm"), "install", "--no-audit", "--no-fund", "--prefix", folder, *packages], folder)
     schema = Path(folder, "postgresql.prisma").read_text()
     Path(folder, "sqlite.prisma").write_text(re.sub(r" @db\.\S+", "", schema).replace("postgresql", "sqlite"))

@@ -32,7 +32,7 @@ class Stack:
 
 CLIENTS = {
     "rqlitepp-drizzle": Stack("drizzle", "Drizzle", "drizzle-orm", "drizzle-kit", "@libsql/client@file:rqlitepp.tgz"),
-    "rqlitepp-prisma": Stack("prisma", "Prisma", "prisma", "@prisma/client", "@prisma/adapter-libsql"),
+    "rqlitepp-prisma": Stack("prisma", "Prisma", "@prisma/client", "prisma@7", "@prisma/adapter-libsql"),
     "rqlitepp-kysely": Stack("kysely", "Kysely", "kysely", "@libsql/kysely-libsql"),
     "rqlitepp-better-auth": Stack("better_auth", "Kysely", "better-auth", "kysely", "@libsql/kysely-libsql"),
 }
