@@ -15,8 +15,9 @@ if(RQ_SYSTEM STREQUAL "debian;12")  # as has_linters in tools/system.bash
   set_tests_properties(lint_new_files PROPERTIES COST 600)  # a long test starts first
 endif()
 rq_test(NAME unit_system_packages COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/system_test.py)
-set_tests_properties(unit_unity_groups unit_runners unit_system_packages PROPERTIES LABELS unit)
-rq_basic(unit_unity_groups unit_runners unit_system_packages)
+rq_test(NAME unit_versions COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/versions_test.py)
+set_tests_properties(unit_unity_groups unit_runners unit_system_packages unit_versions PROPERTIES LABELS unit)
+rq_basic(unit_unity_groups unit_runners unit_system_packages unit_versions)
 
 # Recorded exchanges against the real server.
 set(player ${CMAKE_CURRENT_SOURCE_DIR}/conformance/play.py)
@@ -41,6 +42,7 @@ rq_basic(conformance_vectors conformance_beyond conformance_shell conformance_da
          PROGRAMS rqlited rqlite)
 add_subdirectory(cluster)
 add_subdirectory(drivers)
+add_subdirectory(frameworks)
 add_subdirectory(oracle)
 add_subdirectory(torture)
 add_subdirectory(shell)

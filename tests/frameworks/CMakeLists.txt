@@ -1,0 +1,18 @@
+# The drivers' adapters with real frameworks. Each NAME_test.py is the test frameworks_NAME, and runs in the virtual
+# environment of install.py. Only the installation has a network.
+set(installed ${CMAKE_SOURCE_DIR}/build/frameworks)
+foreach(language python node)
+  add_test(NAME frameworks_install_${language}
+           COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/install.py ${language})
+  set_tests_properties(frameworks_install_${language} PROPERTIES LABELS driver TIMEOUT 900 COST 900
+                       FIXTURES_SETUP frameworks_${language})
+endforeach()
+
+file(GLOB scripts CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.py)
+foreach(script ${scripts})
+  string(REGEX REPLACE "_test\\.py$" "" name ${script})
+  rq_test(NAME frameworks_${name} COMMAND ${isolated} ${installed}/python/bin/python ${CMAKE_CURRENT_SOURCE_DIR}/${script})
+  set_tests_properties(frameworks_${name} PROPERTIES LABELS driver TIMEOUT 900 FIXTURES_REQUIRED frameworks_python
+                       ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONPYCACHEPREFIX=${installed}/bytecode")
+endforeach()
+set_property(TEST frameworks_node APPEND PROPERTY FIXTURES_REQUIRED frameworks_node)

@@ -1,0 +1,126 @@
+"""SQLAlchemy, its asyncio form and Alembic, with the manual's URL for a secure cluster."""
+
+import asyncio
+import datetime
+import re
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+
+import sqlalchemy as sa
+from application import TOP, application, run_tests
+from sqlalchemy import orm
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+
+# isort: split
+from alembic_project import AlembicProject
+
+
+class Base(orm.DeclarativeBase):
+    pass
+
+
+class Account(Base):
+    __tablename__ = "accounts"
+    id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
+    name: orm.Mapped[str] = orm.mapped_column(unique=True)
+    balance: orm.Mapped[int] = orm.mapped_column(default=0)
+    opened: orm.Mapped[datetime.datetime | None]
+    photo: orm.Mapped[bytes | None]
+    referrer: orm.Mapped[int | None] = orm.mapped_column(sa.ForeignKey("accounts.id"))
+
+
+def named(name):
+    return sa.select(Account).where(Account.name == name)
+
+
+def add(**values):
+    with orm.Session(engine) as session, session.begin():
+        session.add(Account(**values))
+
+
+def test_values_return_as_they_were_stored():
+    values = {"name": "Žofie", "balance": 2**63 - 1, "opened": datetime.datetime(2024, 2, 29, 1), "photo": b"\0\xff"}
+    add(**values)
+    with orm.Session(engine) as session:
+        found = session.scalars(named("Žofie")).one()
+        assert {name: getattr(found, name) for name in values} == values
+
+
+def test_constraints_are_enforced():
+    add(name="taken")
+    for values in ({"name": "taken"}, {"name": "orphan", "referrer": 999}):
+        try:
+            add(**values)
+        except sa.exc.IntegrityError:
+            continue
+        raise AssertionError(values)
+
+
+def test_locked_updates_need_no_retry():
+    def deposit(_):
+        with orm.Session(engine) as session, session.begin():
+            session.execute(sa.select(Account.balance)).all()  # in a serializable mode, this would make the write fail
+            session.scalars(named("threads").with_for_update()).one().balance += 1
+
+    add(name="threads")
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(deposit, range(12)))
+    assert shop.rows("SELECT balance FROM accounts WHERE name = 'threads'") == [[12]]
+
+
+def test_asyncio_locks_and_streams():
+    async def deposit(engine):
+        async with AsyncSession(engine) as session, session.begin():
+            await session.execute(sa.select(Account.balance))
+            (await session.scalars(named("tasks").with_for_update())).one().balance += 1
+
+    async def main():
+        engine = create_async_engine(url)
+        await asyncio.gather(*(deposit(engine) for _ in range(4)))
+        async with AsyncSession(engine) as session:
+            assert [account.balance async for account in await session.stream_scalars(named("tasks"))] == [4]
+        await engine.dispose()
+
+    add(name="tasks")
+    asyncio.run(main())
+
+
+def test_alembic_rebuilds_a_parent_table_with_either_template():
+    for template in ("generic", "async"):
+        with tempfile.TemporaryDirectory() as folder:
+            project = AlembicProject(folder, url, template)
+            project.upgrade("""
+                op.create_table("users", sa.Column("id", sa.Integer, primary_key=True), sa.Column("name", sa.String(9)))
+                op.create_table("posts", sa.Column("author", sa.Integer, sa.ForeignKey("users.id", ondelete="CASCADE")))
+                op.execute("INSERT INTO users VALUES(1, 'ada')")
+                op.execute("INSERT INTO posts VALUES(1)")
+            """)
+            project.upgrade(
+                'op.alter_column("users", "name", type_=sa.String(50))',
+                'with op.batch_alter_table("users") as batch: batch.create_unique_constraint("one_name", ["name"])',
+            )
+        [[definition]] = shop.rows("SELECT sql FROM sqlite_schema WHERE name = 'users'")
+        assert "VARCHAR(50)" in definition and "one_name" in definition, definition
+        assert shop.rows("SELECT name, version_num FROM users JOIN posts ON author = id, alembic_version") == [
+            ["ada", project.revisions[-1]]
+        ]
+        with engine.begin() as connection:
+            for table in ("posts", "users", "alembic_version"):
+                connection.exec_driver_sql(f"DROP TABLE {table}")
+
+
+def test_a_transaction_survives_the_leader():
+    with orm.Session(engine) as session, session.begin():
+        session.add(Account(name="failover 1"))
+        session.flush()
+        shop.kill_leader()
+        session.add(Account(name="failover 2"))
+    assert shop.rows("SELECT count(*) FROM accounts WHERE name LIKE 'failover%'") == [[2]]
+
+
+if __name__ == "__main__":
+    with application() as shop:
+        url = shop.adapt(re.search(r"^sqlite\+rqlitepp://USER.*", (TOP / "docs/python.md").read_text(), re.M)[0])
+        engine = sa.create_engine(url)
+        Base.metadata.create_all(engine)
+        run_tests("SQLAlchemy", globals())
