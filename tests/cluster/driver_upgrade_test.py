@@ -15,7 +15,7 @@ from fault_proxy import FaultProxy  # noqa: E402
 INSERT = "INSERT INTO t VALUES(?)"
 
 
-@mixed(since=4, until=4)
+@mixed(since=4)
 def test_a_driver_recovers_lost_responses_with_any_mix_of_nodes():
     def work():
         for lost in ("INSERT", "SELECT", "COMMIT"):  # each loss moves the session to another node

@@ -5,6 +5,7 @@ usage: release_fixtures_test.py [name...]
        RQLITED=THE_RELEASE release_fixtures_test.py --write-fixture tests/cluster/data/release-COMMIT.tar.gz
 """
 
+import contextlib
 import json
 import os
 import sys
@@ -12,6 +13,7 @@ import tarfile
 import urllib.request
 from pathlib import Path
 
+from connections import Session, Tx
 from databases_harness import Scoped, create, rows
 from harness import Cluster, basic, run_tests
 from history_fixtures import DATA, without_owner
@@ -34,18 +36,43 @@ def idempotent_write(node):
     return list(node.request("POST", "/db/execute", [insert("random()")], headers={"Idempotency-Key": "k"}))
 
 
+def write_entries_of_release_5(node):
+    """Feature versions 15 and 16."""
+    temporary = ["CREATE TEMP TABLE drawn AS SELECT random() AS v", insert("(SELECT v FROM drawn)"), "DROP TABLE drawn"]
+    node.execute(*temporary, query="?transaction")
+    node.execute(insert("(SELECT group_concat(name) FROM sqlite_schema)"))
+    node.execute("CREATE TABLE names(v VARCHAR(1))", "ALTER TABLE names ALTER COLUMN v TO v VARCHAR(9)")
+    node.execute(insert("(SELECT sql FROM sqlite_schema WHERE name = 'names')"), "DROP TABLE names")
+    Session(node).begin(insert("random()"), "COMMIT", mode="immediate")
+    large = Tx(node).begin(insert(0), mode="begin")
+    for _ in range(11):  # above 10,000 statements, a unit has compressed parts
+        increment = f"UPDATE t SET v = v + 1 WHERE id = {large.insert_id}"
+        large.post(f"/db/request?tx={large.state}", [increment, *["DELETE FROM t WHERE id = 0"] * 1000])
+    large.run("COMMIT")
+
+
+@contextlib.contextmanager
+def killed_directory(node, path):
+    """Yields a new fixture that has the node's directory, except for the file that only reserves space."""
+    node.kill()
+    Path(node.dir, "reserve").unlink(missing_ok=True)
+    with tarfile.open(path, "x:gz") as tar:
+        tar.add(node.dir, "n1", filter=without_owner)
+        yield tar
+
+
 def write_fixture(path):
     with Cluster(1, ["-watch"]) as cluster:
         node, base = cluster.start().leader(), Path(cluster.base)
         node.execute(TABLE, *map(insert, VALUES))
         for mode in ("begin", "concurrent"):
             node.execute(insert(f"'{mode}'"), "COMMIT", query=f"?tx={mode}")
+        node.request("POST", "/db/execute", [insert(1)], headers={"Idempotency-Key": "creates sqlite_rq_once"})
+        write_entries_of_release_5(node)
         create(node, "shop", TABLE, insert("random()"))
         expected = {"response": idempotent_write(node)} | {name: rows(node, name, CONTENT) for name in ("main", "shop")}
         (base / "expected.json").write_text(json.dumps(expected))
-        node.kill()
-        with tarfile.open(path, "x:gz") as tar:
-            tar.add(node.dir, "n1", filter=without_owner)
+        with killed_directory(node, path) as tar:
             node.start().wait_ready()
             for name, query in BACKUPS.items():
                 urllib.request.urlretrieve(f"http://{node.http_addr}/db/backup{query}", base / name)

@@ -9,6 +9,7 @@ import urllib.request
 from concurrent_upgrade_test import upgrade
 from connections import feature_version
 from databases_harness import Load, assert_equal_copies, create, make_leader
+from disaster_harness import add_user, admitted, change, values, write
 from disk_test import Mounts
 from harness import (
     BINARY,
@@ -21,6 +22,8 @@ from harness import (
     run_tests,
     wait_for,
 )
+from history_harness import sync
+from secure_cluster import SecureCluster
 
 SCHEMA = [
     "CREATE TABLE t(a INTEGER PRIMARY KEY, b UNIQUE, c BLOB, d DATETIME, e BOOLEAN, f VARCHAR(9))",
@@ -189,6 +192,40 @@ def test_a_rolling_upgrade_of_a_named_database_with_a_relaying_node():
             load.wait_progress()
         load.verify(nodes[1])
         assert_equal_copies(cluster, "x")
+
+
+class OldSecureCluster(SecureCluster):
+    def init(self, *flags, status=0, binary=OLD_BINARY):
+        return self.run(binary, "init", "-o", "cluster", *flags, status=status)
+
+
+@mixed(since=5)
+def test_a_rolling_upgrade_of_a_cluster_from_init_keeps_its_users_and_its_archive():
+    with OldSecureCluster() as cluster:
+        for node in cluster.nodes:
+            node.binary = OLD_BINARY
+        first, second, _ = nodes = cluster.start().nodes
+        timeline, kept, written = sync(first)["timeline"], add_user(first, "kept"), []
+        for node in nodes:
+            for leader in (first, second):  # at first both are old, then only the second, then only the third node
+                make_leader(leader)
+                assert feature_version(leader) == OLD_FEATURE_VERSION
+                written.append(name := f"user{len(written)}")
+                user = add_user(first, name)
+                assert admitted(*(one.login(*user.user) for one in nodes)) == [True] * 3
+                change(second, "DELETE", f"/access/users/{name}")
+                assert admitted(*(one.login(*user.user) for one in nodes)) == [False] * 3
+                write(leader, name)
+                assert sync(leader)["timeline"] == timeline
+            upgrade(node)
+        wait_for_newest_feature_version(cluster)
+        cluster.init("-renew", binary=BINARY)
+        cluster.install()
+        cluster.shell("-e", ".sync --all")
+        cluster.wipe()
+        for node in nodes:
+            node.start(extra=["-history-restore", "latest"])
+        assert values(cluster.start()) == written and admitted(kept, user) == [True, False]
 
 
 @mixed()
