@@ -63,8 +63,8 @@ def use_current_rust_profiles(source: Path) -> None:
 
 def build(commit: str, source: Path) -> Path:
     extract(commit, source)
-    component = source / "cmake/Component.cmake"
-    component.write_text(component.read_text().replace(" -O1", " -O0"))  # COLD components
+    for module in source.glob("cmake/*.cmake"):  # COLD components, which otherwise cannot use the precompiled headers
+        module.write_text(module.read_text().replace(" -O1", " -O0"))
     use_current_rust_profiles(source)
     directory, log = source / "build/plain", source / "build.log"
     options = ["-DCMAKE_BUILD_TYPE=None", "-DRQ_TESTS=OFF", "-DRQ_WERROR=OFF", "-DCCACHE=OFF", *share_crates(source)]
