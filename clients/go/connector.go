@@ -14,18 +14,19 @@ func NewConnector(url string, setup ...string) (driver.Connector, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &connector{newCluster(settings), append(settings.pragmas, setup...)}, nil
+	return &connector{cluster: newCluster(settings), setup: append(settings.pragmas, setup...)}, nil
 }
 
 type connector struct {
 	cluster *cluster
 	setup   []string
+	pool    pool
 }
 
 func (*connector) Driver() driver.Driver { return Driver{} }
 
 func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
-	connection := &conn{newSession(c.cluster), context.Background()}
+	connection := &conn{session: newSession(c.cluster), pool: &c.pool, lastContext: context.Background()}
 	if err := c.initialize(ctx, connection); err != nil {
 		connection.Close()
 		return nil, err
@@ -34,6 +35,11 @@ func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 }
 
 func (c *connector) initialize(ctx context.Context, connection *conn) error {
+	if c.cluster.singleConnection {
+		if err := c.pool.add(connection); err != nil {
+			return err
+		}
+	}
 	if err := connection.check(ctx); err != nil {
 		return err
 	}
@@ -45,5 +51,6 @@ func (c *connector) initialize(ctx context.Context, connection *conn) error {
 	if connection.inTransaction() {
 		return errors.New("the statements of NewConnector leave a transaction open; end them with COMMIT")
 	}
+	connection.hadForeignKeys = false // these statements are the settings of the pool
 	return nil
 }

@@ -33,33 +33,47 @@ func (d Driver) Open(url string) (driver.Conn, error) {
 // conn never returns driver.ErrBadConn from a statement, which database/sql would then repeat.
 type conn struct {
 	*session
+	pool        *pool
 	lastContext context.Context // of a statement; database/sql passes none when it discards the connection
+
+	keepsTransaction bool // the latest one was begun with SQL on the sql.DB, which single_connection allows
+	hadForeignKeys   bool // before a script that may have turned them off
+	owesForeignKeys  bool // it has returned to the pool since
 }
 
 // IsValid makes the pool close a connection that comes back with a transaction, which its next user would continue.
-func (c *conn) IsValid() bool { return !c.inTransaction() }
+func (c *conn) IsValid() bool { return !c.inTransaction() || c.keepsTransaction }
 
 // ResetSession does the same for wrappers that hide IsValid.
 func (c *conn) ResetSession(context.Context) error {
-	if c.inTransaction() {
+	if !c.IsValid() {
 		return driver.ErrBadConn
 	}
+	c.owesForeignKeys = c.hadForeignKeys
 	return nil
 }
 
 func (c *conn) Close() error {
+	defer c.pool.remove(c)
 	defer c.link.close()
+	if c.inTransaction() && c.keepsTransaction { // as after SetConnMaxLifetime
+		c.pool.lose(c.tx)
+	}
 	return boundTx{c, c.lastContext}.Rollback()
 }
 
-func (c *conn) Prepare(query string) (driver.Stmt, error) { return c.prepare(query) }
+// Prepare looks at its caller now, because sql.DB and sql.Conn return the same type of statement.
+func (c *conn) Prepare(query string) (driver.Stmt, error) {
+	throughPool := calledThroughPool()
+	return c.prepare(query, func() bool { return throughPool })
+}
 
 func (c *conn) PrepareContext(_ context.Context, query string) (driver.Stmt, error) {
-	return c.prepare(query)
+	return c.Prepare(query)
 }
 
 func (c *conn) ExecContext(ctx context.Context, query string, arguments []driver.NamedValue) (driver.Result, error) {
-	s, err := c.prepare(query)
+	s, err := c.prepare(query, calledThroughPool)
 	if err != nil {
 		return nil, err
 	}
@@ -67,22 +81,33 @@ func (c *conn) ExecContext(ctx context.Context, query string, arguments []driver
 }
 
 func (c *conn) QueryContext(ctx context.Context, query string, arguments []driver.NamedValue) (driver.Rows, error) {
-	s, err := c.prepare(query)
+	s, err := c.prepare(query, calledThroughPool)
 	if err != nil {
 		return nil, err
 	}
 	return s.QueryContext(ctx, arguments)
 }
 
-func (c *conn) prepare(query string) (*stmt, error) {
+func (c *conn) prepare(query string, throughPool func() bool) (*stmt, error) {
 	statements, err := parseScript(query)
-	return &stmt{c, statements}, err
+	return &stmt{c, statements, throughPool}, err
+}
+
+// start precedes each call of the application that finds no open transaction.
+func (c *conn) start(ctx context.Context) error {
+	c.keepsTransaction = false
+	return c.restoreForeignKeys(ctx)
 }
 
 func (c *conn) Begin() (driver.Tx, error) { return c.BeginTx(context.Background(), driver.TxOptions{}) }
 
 // BeginTx accepts every isolation level, because a serializable transaction satisfies all.
 func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
+	if !c.inTransaction() {
+		if err := c.start(ctx); err != nil {
+			return nil, err
+		}
+	}
 	mode := c.transactionMode
 	if retries, ok := ctx.Value(retriesKey{}).(*patience); ok {
 		retries.timeout = c.failoverTimeout
@@ -120,8 +145,9 @@ func (t boundTx) Rollback() error {
 
 // stmt may have several statements. They run in turn until one fails, and the result is that of the last.
 type stmt struct {
-	conn       *conn
-	statements []*statement
+	conn        *conn
+	statements  []*statement
+	throughPool func() bool
 }
 
 func (s *stmt) Close() error { return nil }
@@ -142,7 +168,7 @@ func (s *stmt) QueryContext(ctx context.Context, arguments []driver.NamedValue) 
 	if err != nil {
 		return nil, err
 	}
-	return &rows{reply: last}, nil
+	return &rows{reply: last, scansAny: s.conn.scansAny}, nil
 }
 
 func (s *stmt) Exec(values []driver.Value) (driver.Result, error) {
@@ -154,17 +180,56 @@ func (s *stmt) Query(values []driver.Value) (driver.Rows, error) {
 }
 
 func (s *stmt) run(ctx context.Context, arguments []driver.NamedValue) (*reply, error) {
-	s.conn.lastContext = ctx
+	c := s.conn
+	c.lastContext = ctx
 	bodies, err := bind(s.statements, arguments)
-	last, wasInTransaction := &reply{}, s.conn.inTransaction()
-	for i := 0; err == nil && i < len(bodies); i++ {
-		last.values.close()
-		last, err = s.conn.execute(ctx, s.statements[i], bodies[i])
+	if err != nil {
+		return nil, err
 	}
-	if err != nil && !wasInTransaction { // or the pool's next user would continue a transaction that the script began
-		_ = boundTx{s.conn, ctx}.Rollback()
+	if c.inTransaction() {
+		return s.runEach(ctx, bodies)
+	}
+	hadForeignKeys := false
+	if err = c.start(ctx); err == nil && mayChangeForeignKeys(s.statements) {
+		hadForeignKeys, err = c.enforcesForeignKeys(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	last, err := s.runEach(ctx, bodies)
+	if hadForeignKeys && (err != nil || !hasOnlyPragmas(s.statements)) {
+		c.hadForeignKeys = true
+	}
+	if err == nil && c.inTransaction() && s.throughPool() {
+		if c.keepsTransaction = c.singleConnection; !c.keepsTransaction {
+			last.values.close()
+			c.pool.lose(c.tx)
+			err = newError(nameMisuse, "the SQL left a transaction open, which was rolled back, because the next "+
+				"statement may use another connection of the pool; "+transactionAdvice)
+		}
+	}
+	if err != nil { // or the pool's next user would continue a transaction that the script began
+		_ = boundTx{c, ctx}.Rollback()
 	}
 	return last, err
+}
+
+func (s *stmt) runEach(ctx context.Context, bodies [][]byte) (last *reply, err error) {
+	last = &reply{}
+	for i := 0; err == nil && i < len(bodies); i++ {
+		last.values.close()
+		last, err = s.runOne(ctx, s.statements[i], bodies[i])
+	}
+	return last, err
+}
+
+func (s *stmt) runOne(ctx context.Context, statement *statement, body []byte) (*reply, error) {
+	if !s.conn.inTransaction() {
+		if intercepted, err := s.conn.pool.intercept(statement, s.throughPool); intercepted {
+			return &reply{}, err
+		}
+	}
+	return s.conn.execute(ctx, statement, body)
 }
 
 func unnamed(values []driver.Value) []driver.NamedValue {

@@ -17,6 +17,7 @@ const (
 const (
 	nameUnavailable = "SQLITE_CANTOPEN"
 	nameInterrupted = "SQLITE_INTERRUPT"
+	nameMisuse      = "SQLITE_MISUSE"
 )
 
 // Error is the failure of a statement or a transaction.

@@ -79,7 +79,7 @@ func (r *reply) adopt(replayed *reply, countsRows bool) bool {
 // LastInsertId binds a replay of the transaction to produce the same ID.
 func (r *reply) LastInsertId() (int64, error) {
 	if r.InsertID == 0 && r.isConcurrent {
-		return 0, newError("SQLITE_MISUSE", "a concurrent transaction assigns rowids at COMMIT; use INSERT ... RETURNING")
+		return 0, newError(nameMisuse, "a concurrent transaction assigns rowids at COMMIT; use INSERT ... RETURNING")
 	}
 	r.insertIDWasRead = true
 	return r.InsertID, nil

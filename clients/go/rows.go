@@ -17,6 +17,7 @@ type rows struct {
 	decoder   *json.Decoder // nil before the first row
 	encoded   []any         // reused for each row
 	scanTypes []reflect.Type
+	scansAny  bool // as in Release 4
 }
 
 func (r *rows) Columns() []string { return r.reply.Columns }
@@ -67,6 +68,9 @@ func (r *rows) ColumnTypeDatabaseTypeName(column int) string { return upper(r.de
 // ColumnTypeScanType reads the whole result once. A column can hold any value, so a type that followed its
 // declaration would round or refuse some.
 func (r *rows) ColumnTypeScanType(column int) reflect.Type {
+	if r.scansAny {
+		return anyType
+	}
 	if r.scanTypes == nil {
 		r.scanTypes = make([]reflect.Type, len(r.Columns()))
 		all, row := rows{reply: r.reply}, make([]driver.Value, len(r.Columns()))

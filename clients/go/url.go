@@ -19,7 +19,8 @@ var (
 	hostPattern = regexp.MustCompile(`^(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?$`)
 )
 
-const optionNames = "failover_timeout, statement_timeout, level, replay, transaction_mode, foreign_keys, ca, cert, key"
+const optionNames = "failover_timeout, statement_timeout, level, replay, transaction_mode, foreign_keys, " +
+	"single_connection, scan_type, ca, cert, key"
 
 type settings struct {
 	nodes            []string // HOST:PORT
@@ -33,6 +34,9 @@ type settings struct {
 	replay           bool
 	transactionMode  string
 	pragmas          []string // for each new connection
+	foreignKeys      bool     // the URL turns them on
+	singleConnection bool
+	scansAny         bool
 }
 
 // parseURL never repeats the URL in an error, because it may contain a password.
@@ -121,9 +125,12 @@ func (s *settings) set(name, value string) (err error) {
 	case "replay":
 		s.replay, err = parseSwitch(name, value)
 	case "foreign_keys":
-		var enforced bool
-		enforced, err = parseSwitch(name, value)
-		s.pragmas = append(s.pragmas, fmt.Sprint("PRAGMA foreign_keys=", enforced))
+		s.foreignKeys, err = parseSwitch(name, value)
+		s.pragmas = append(s.pragmas, fmt.Sprint("PRAGMA foreign_keys=", s.foreignKeys))
+	case "single_connection":
+		s.singleConnection, err = parseSwitch(name, value)
+	case "scan_type":
+		s.scansAny, err = value == "any", checkChoice(name, value, "nullable", "any")
 	case "ca", "cert", "key":
 	default:
 		err = fmt.Errorf("unknown option %s; the options are %s", name, optionNames)
