@@ -1,6 +1,7 @@
 """SQLAlchemy with READ COMMITTED, and with_for_update() in every mode, on blocking and asyncio engines."""
 
 import asyncio
+import contextlib
 import functools
 import warnings
 
@@ -220,6 +221,23 @@ def the_mode_as_an_execution_option_also_warns(database, create):
     database.run("CREATE TABLE older(id INTEGER PRIMARY KEY)")
     assert len(warnings_of(create().execution_options(isolation_level=READ_COMMITTED))) == 1
     assert len(warnings_of(create(execution_options={"isolation_level": READ_COMMITTED}))) == 1
+
+
+@flow
+def a_script_does_not_leave_foreign_keys_off_in_the_pool(database, create):
+    engine = create("foreign_keys=on", pool_size=1)
+    for script, stay_on in (
+        ("PRAGMA foreign_keys=OFF; BEGIN TRANSACTION; DELETE FROM account; COMMIT;", True),
+        ("PRAGMA foreign_keys=OFF; DELETE FROM typo; PRAGMA foreign_keys=ON", True),
+        ("PRAGMA foreign_keys=OFF;", False),
+        ("PRAGMA foreign_keys=OFF; DELETE FROM account", False),
+    ):
+        with engine.connect() as connection:
+            with contextlib.suppress(engine.dialect.dbapi.OperationalError):
+                connection.connection.executescript(script)
+            assert not has_foreign_keys(connection)
+        with engine.connect() as connection:
+            assert has_foreign_keys(connection) == stay_on, script
 
 
 def tasks_neither_fail_nor_lose_updates():

@@ -54,5 +54,11 @@ def test_java():
         subprocess.run([*program, "jdbc:rqlite://" + cluster.start().leader().http_addr], check=True)
 
 
+def test_java_in_a_pool():
+    program = java_program("PoolTest")
+    with Cluster(1, ["-fk"]) as cluster:
+        subprocess.run([*program, "jdbc:rqlite://" + cluster.start().leader().http_addr], check=True)
+
+
 if __name__ == "__main__":
     run_tests("compiled drivers", globals())

@@ -30,6 +30,11 @@ def test_the_interface():
         node(cluster.start().leader().http_addr, "client_test.mjs")
 
 
+def test_the_pool():
+    with new_cluster() as cluster:
+        node(cluster.start().leader().http_addr, "pool_test.mjs")
+
+
 def test_the_parsers():
     node("", "parsers_test.mjs")
 

@@ -275,12 +275,22 @@ class BaseCursor:
         connection = self._connection
         if connection._autocommit == LEGACY_TRANSACTION_CONTROL and connection.in_transaction:
             yield from connection._end("COMMIT")
-        for statement in map(examine, split(script)):
-            elements = [statement.element([None] * len(statement.names))]
-            if statement.verb and connection._autocommit:
-                yield from connection._session.execute(statement, elements)
-            elif statement.verb:
-                yield from connection._execute(statement, elements)
+        session = connection._session
+        may_set = "foreign_keys" in script.lower() and not connection.in_transaction
+        had_foreign_keys = may_set and (yield from session.enforces_foreign_keys())
+        is_deliberate = False  # PRAGMAs alone are the application's settings, unless they fail
+        try:
+            verbs = set()
+            for statement in map(examine, split(script)):
+                verbs.add(statement.verb)
+                elements = [statement.element([None] * len(statement.names))]
+                if statement.verb and connection._autocommit:
+                    yield from session.execute(statement, elements)
+                elif statement.verb:
+                    yield from connection._execute(statement, elements)
+            is_deliberate = verbs <= {"PRAGMA", ""}
+        finally:
+            session.had_foreign_keys |= had_foreign_keys and not is_deliberate
 
     def _fetch(self, count: int | None) -> list[Any]:
         self._check_open()

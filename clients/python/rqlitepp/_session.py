@@ -53,6 +53,8 @@ class Session:
         self._target = f"{settings.prefix}/db/session?exact&raft_index&timeout=24h"
         self._foreign_keys_are_set = False
         self._foreign_keys_were_off = False  # until a READ COMMITTED transaction began
+        self.had_foreign_keys = False  # before a script that may have turned them off
+        self._owes_foreign_keys = False  # the connection has returned to a pool since
         self._token = ""
         self._token_issued = 0.0
         self._term = 0  # of the latest response
@@ -105,6 +107,9 @@ class Session:
             self._cluster.follow_leader()
         if self._unsettled and not (statement.only_reads and self.settings.level not in ("linearizable", "strong")):
             yield from self._settle(self._unsettled, patience)
+        if self._transaction is None and self._owes_foreign_keys:
+            yield from self._renew_token(patience, b'["PRAGMA foreign_keys=1"]')
+            self.had_foreign_keys = self._owes_foreign_keys = False
         if self._transaction is None and statement.is_read_committed:
             yield from self._begin_read_committed(patience)
             return None
@@ -258,6 +263,17 @@ class Session:
     def run(self, sql: str) -> Steps[None]:
         statement = examine(sql)
         yield from self.execute(statement, [statement.element(())])
+
+    def enforces_foreign_keys(self) -> Steps[bool]:
+        """A user without the permission query gets no rows, so the URL decides."""
+        query = examine("PRAGMA foreign_keys")
+        reply = yield from self.execute(query, [query.element(())])
+        assert reply
+        return bool(next(reply.rows(), (self.settings.foreign_keys,))[0])
+
+    def return_to_pool(self) -> None:
+        """The next user must not inherit the PRAGMA foreign_keys=OFF of a dump or of a failed migration."""
+        self._owes_foreign_keys = self.had_foreign_keys
 
     # ---- READ COMMITTED, until it takes the write lock
 

@@ -10,9 +10,9 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any, TypeVar
 
-from sqlalchemy import pool
+from sqlalchemy import event, pool
 from sqlalchemy.dialects.sqlite.base import SQLiteCompiler, SQLiteDDLCompiler, SQLiteDialect, SQLiteExecutionContext
-from sqlalchemy.engine import URL
+from sqlalchemy.engine import URL, Engine
 from sqlalchemy.util import await_only
 
 import rqlitepp
@@ -72,6 +72,11 @@ class _ExecutionContext(SQLiteExecutionContext):
             return None
 
 
+def _on_checkin(dbapi_connection: object, record: object) -> None:
+    if isinstance(dbapi_connection, rqlitepp.Connection):  # None after an invalidation
+        dbapi_connection._session.return_to_pool()
+
+
 class Dialect(SQLiteDialect):
     execution_ctx_cls = _ExecutionContext
     statement_compiler = _Compiler
@@ -92,6 +97,10 @@ class Dialect(SQLiteDialect):
     @classmethod
     def get_async_dialect_cls(cls, url: URL) -> type["AsyncDialect"]:
         return AsyncDialect
+
+    @classmethod
+    def engine_created(cls, engine: Engine) -> None:
+        event.listen(engine, "checkin", _on_checkin)
 
     def create_connect_args(self, url: URL) -> tuple[list[str], dict[str, Any]]:
         options = dict(url.query)

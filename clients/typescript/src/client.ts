@@ -2,6 +2,7 @@ import type { BatchStatement, Client, Config, Queryable, ResultSet, Transaction,
 import { Connection, checkStaysOpen, OpenTransaction } from "./connection";
 import { Deadline } from "./deadline";
 import { isRetryable, misuse, RqliteError } from "./errors";
+import { keepingForeignKeys } from "./foreign_keys";
 import { Pool, type Purpose } from "./pool";
 import { Queries, runBatch } from "./queries";
 import type { Session, Unsettled } from "./session";
@@ -102,7 +103,9 @@ export class PooledClient extends Queries implements Client {
 
   protected withSession<T>(statements: Bound[], work: (session: Session) => Promise<T>): Promise<T> {
     const purpose = statements.some(({ verb }) => verb === "PRAGMA") ? "pragma" : purposeOf(statements);
-    return this.#borrow(purpose, statements[0]?.signal, work);
+    return this.#borrow(purpose, statements[0]?.signal, (session) =>
+      keepingForeignKeys(session, statements, this.#settings.foreignKeys, work),
+    );
   }
 
   #begin(mode: TransactionMode | undefined, fallback: string): string {

@@ -62,6 +62,7 @@ export class Session {
     private readonly settings: Settings,
     private readonly unsettled: Unsettled = new Set(),
     public token = "",
+    public owesForeignKeys = false, // it turns them on before its next statement outside of a transaction
   ) {
     this.#cluster = new Cluster(settings);
     this.#link = new Link(settings);
@@ -73,7 +74,7 @@ export class Session {
 
   /** Fails unless some node accepts the user and the database. */
   async open(deadline = this.#deadline()): Promise<void> {
-    if (this.#tokenIssued === 0) await this.#renewToken(deadline);
+    if (this.#tokenIssued === 0 || this.owesForeignKeys) await this.#renewToken(deadline);
   }
 
   close(): void {
@@ -168,10 +169,14 @@ export class Session {
   }
 
   async #renewToken(deadline: Deadline): Promise<Reply> {
-    const setup = this.token ? [] : bind(`PRAGMA foreign_keys=${this.settings.foreignKeys ? "ON" : "OFF"}`);
+    const value = this.owesForeignKeys || this.settings.foreignKeys ? "ON" : "OFF";
+    const setup = this.token && !this.owesForeignKeys ? [] : bind(`PRAGMA foreign_keys=${value}`);
     for (;;) {
       const reply = await this.#request(deadline, setup);
-      if (reply instanceof Reply && !reply.code) return this.#accept(reply);
+      if (reply instanceof Reply && !reply.code) {
+        this.owesForeignKeys = false;
+        return this.#accept(reply);
+      }
       if (reply instanceof Reply) throw reply.error();
       if (!(reply instanceof Lost)) throw reply;
       await deadline.wait(reply.message);

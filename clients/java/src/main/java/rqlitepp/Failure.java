@@ -77,9 +77,13 @@ final class Failure extends Exception {
                 : named("SQLITE_IOERR", "cannot read the result's file in java.io.tmpdir: " + cause.getMessage());
     }
 
-    /** HikariCP would close the connection on SQLSTATE 0A000, although frameworks expect to fall back and continue. */
+    /**
+     * HikariCP would close the connection on Release 4's SQLSTATE 0A000, although frameworks expect to fall back and
+     * continue. The option is a system property, because many callers have no connection.
+     */
     static SQLException unsupported(String what) {
-        return new SQLFeatureNotSupportedException(what + " is not supported", "HYC00");
+        String state = System.getProperty("rqlitepp.unsupported_sqlstate", "HYC00");
+        return new SQLFeatureNotSupportedException(what + " is not supported", state);
     }
 
     boolean isRetryableAbort() {

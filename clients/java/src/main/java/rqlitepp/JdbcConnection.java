@@ -17,9 +17,14 @@ final class JdbcConnection extends ConnectionDefaults {
     final Settings settings;
 
     private final Session session;
+    private final ForeignKeys foreignKeys;
     private boolean autoCommit = true;
     private boolean readOnly;
     private int savepoints;
+    /** The latest call found no transaction, in auto-commit mode. */
+    private boolean lastCallWasOutside;
+    /** Such a call has begun the transaction, and the connection has then returned to a pool. */
+    private boolean spansRequests;
     private volatile Duration networkTimeout = Duration.ZERO;
     private volatile boolean closed;
     private volatile Deadline running;
@@ -30,6 +35,7 @@ final class JdbcConnection extends ConnectionDefaults {
     JdbcConnection(Settings settings, int loginSeconds) throws SQLException {
         this.settings = settings;
         session = new Session(settings);
+        foreignKeys = new ForeignKeys(session, settings);
         settings.unknownProperties.forEach(name -> warnings.add(
                 "the property " + name + " has no effect; the options are " + String.join(", ", Settings.OPTIONS)));
         try {
@@ -60,6 +66,23 @@ final class JdbcConnection extends ConnectionDefaults {
         boolean needsNone = List.of("BEGIN", "COMMIT", "ROLLBACK", "VACUUM").contains(sql.verb())
                 || sql.verb().equals("PRAGMA") && sql.subject().equals("FOREIGN_KEYS");
         return session.inTransaction() || !autoCommit && !needsNone;
+    }
+
+    /** Precedes the statements of one call. If it returns true, {@link #afterScript} must follow them. */
+    synchronized boolean beforeScript(Deadline deadline, List<Sql> script) throws SQLException {
+        running = deadline;
+        lastCallWasOutside = autoCommit && !session.inTransaction();
+        spansRequests &= session.inTransaction();
+        try {
+            foreignKeys.restore(deadline);
+            return foreignKeys.areAtRisk(deadline, script);
+        } catch (Failure e) {
+            throw report(deadline, e);
+        }
+    }
+
+    synchronized void afterScript(List<Sql> script, boolean hasFailed) {
+        foreignKeys.afterScript(script, hasFailed);
     }
 
     /** As {@link Session#executeBatch}. */
@@ -213,10 +236,21 @@ final class JdbcConnection extends ConnectionDefaults {
         }
     }
 
-    /** A pool calls this when it gets the connection back. */
+    /**
+     * A pool calls this when it gets the connection back. If that directly follows BEGIN, the application borrows a
+     * connection for each statement, and the later ones must not commit by themselves.
+     */
     @Override
-    public void endRequest() throws SQLException {
-        end("ROLLBACK");
+    public synchronized void endRequest() throws SQLException {
+        foreignKeys.returnToPool();
+        spansRequests = session.inTransaction() && (spansRequests || lastCallWasOutside);
+        if (!spansRequests) {
+            end("ROLLBACK");
+        } else if (!settings.singleConnection) {
+            session.abandon("the transaction was rolled back, because its connection returned to the pool after BEGIN "
+                    + "or SAVEPOINT; send ROLLBACK, and use setAutoCommit(false) on one Connection, or a pool of one "
+                    + "connection with single_connection=on");
+        }
     }
 
     @Override

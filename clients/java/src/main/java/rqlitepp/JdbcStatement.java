@@ -80,13 +80,21 @@ class JdbcStatement extends StatementDefaults {
         withKeys.clear();
         running = connection.deadline(timeout);
         boolean isOutside = connection.getAutoCommit() && !connection.inTransaction();
+        List<Sql> script = calls.stream().map(Call::sql).toList();
+        boolean risksForeignKeys = connection.beforeScript(running, script);
+        boolean hasFailed = true;
         try {
             send(calls, mayBegin);
+            hasFailed = false;
         } catch (SQLException e) {
             if (isOutside) { // or a pool's next user would continue a transaction that the script began
                 connection.end("ROLLBACK");
             }
             throw e;
+        } finally {
+            if (risksForeignKeys) {
+                connection.afterScript(script, hasFailed);
+            }
         }
         return !outcomes.isEmpty() && outcomes.peek().hasRows();
     }

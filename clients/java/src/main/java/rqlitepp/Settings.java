@@ -23,7 +23,7 @@ import java.util.regex.Pattern;
 /** A parsed URL. No error repeats the URL, which may contain a password. */
 final class Settings {
     static final List<String> OPTIONS = List.of("user", "password", "failover_timeout", "statement_timeout", "level",
-            "replay", "transaction_mode", "foreign_keys", "ca", "cert", "key");
+            "replay", "transaction_mode", "foreign_keys", "single_connection", "ca", "cert", "key");
 
     private static final Pattern URL = Pattern.compile(
             "(?i:jdbc:rqlite(s?))://(?:([^/?#]*)@)?([^/?#@]+)(?:/([^/?#@]*)/?)?(?:\\?([^#]*))?");
@@ -48,6 +48,7 @@ final class Settings {
     final boolean replay;
     /** Null: as the database has it. */
     final Boolean foreignKeys;
+    final boolean singleConnection;
     final Set<String> unknownProperties = new TreeSet<>();
 
     private final Map<String, String> options = new HashMap<>();
@@ -80,6 +81,7 @@ final class Settings {
         transactionMode = choice("transaction_mode", "deferred", "immediate", "exclusive", "concurrent");
         replay = isOn("replay");
         foreignKeys = options.containsKey("foreign_keys") ? isOn("foreign_keys") : null;
+        singleConnection = options.containsKey("single_connection") && isOn("single_connection");
         unknownProperties.addAll(properties.stringPropertyNames());
         properties.keySet().forEach(name -> unknownProperties.add(name.toString()));
         unknownProperties.removeAll(OPTIONS);
