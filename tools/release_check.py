@@ -23,6 +23,7 @@ from release_builds import TOP
 LONG_SUITES = ["budgets", "databases", "databases_faults", "databases_placement", "databases_backup", "outcomes"]
 LONG_SUITES += ["history_faults", "history_damage", "history_operators", "history_restore", "reserve"]
 CLUSTER_FILES = "tests/cluster/*/* tests/cluster/*.cc tests/cluster/CMakeLists.txt"
+DRIVER_FILES = "clients/* tests/drivers/*.toml"
 UNIT_FILES = "src/* tests/support/* tests/import/* tests/fuzz/* tests/scripts/* tests/sim/* tests/CMakeLists.txt"
 SANITIZER_FILES = f"{UNIT_FILES} tests/clients/recorded/* tools/*.supp tests/cluster/databases_cycles_test.py"
 PACKAGE_FILES = "packaging/* LICENSE tools/pg*import* tests/conformance/* tests/cluster/platforms_test.py"
@@ -68,7 +69,7 @@ def all_steps() -> dict[str, tuple[str, str]]:
     for name, commit in releases.versions(cases).items():
         paths = [Path(releases.__file__), releases.ACCEPTED, *(case.path for case in releases.cases_of(commit, cases))]
         files = [str(path.relative_to(TOP)) for path in paths]
-        steps[f"release-{name}"] = (f"./dev releases {name}", " ".join([*files, CLUSTER_FILES]))
+        steps[f"release-{name}"] = (f"./dev releases {name}", " ".join([*files, CLUSTER_FILES, DRIVER_FILES]))
     return steps | STEPS
 
 

@@ -12,6 +12,7 @@ import unittest
 from pathlib import Path
 
 import release_check
+import release_drivers
 import releases
 import step_inputs
 from release_builds import TOP
@@ -87,10 +88,58 @@ class ReleasesTest(unittest.TestCase):
             (1, different, {"a/b#1"}, True),
             (1, different, set(), False),
             (0, same, {"a/b#1"}, False),
+            (0, same + "the log of a node\n", set(), True),
+            (1, "FAIL test_a\n0 passed, 1 failed\nthe log of a node\n", {"test_a"}, True),
+            (1, "FAIL test_a\nFAIL test_b\n0 passed, 2 failed\n", {"test_a"}, False),
             (1, "FAIL a/b#1 [GET /]: status\nTraceback\n", {"a/b#1"}, False),
             (0, "0 passed, 0 failed\n", set(), False),
         ):
-            self.assertEqual(not releases.judge_replay("", code, output, accepted).problem, passes, (output, accepted))
+            outcome = releases.judge_failures("", code, output, accepted, releases.ACCEPTED)
+            self.assertEqual(not outcome.problem, passes, (output, accepted))
+
+    def test_a_released_driver_test_is_skipped_only_if_it_is_unchanged(self):
+        script = "from adapters import run\ndef test_a(): run(1)\ndef test_b(): run(2)\n"
+        files = {
+            "scenarios_test.py": script,
+            "adapters.py": "run = print\n",
+            "go/main.go": "go",
+            "java/Adapter.java": "",
+        }
+        for changes, expected in (
+            ({}, []),
+            ({"scenarios_test.py": f"{script}# a comment\ndef test_c(): pass\n", "java/Adapter.java": "new"}, []),
+            ({"scenarios_test.py": script.replace("run(2)", "prepare(); run(2)")}, ["test_b"]),
+            ({"scenarios_test.py": script.replace("test_a", "disabled")}, ["test_a"]),
+            ({"adapters.py": "run = repr\n"}, None),
+            ({"go/main.go": "new"}, None),
+        ):
+            with tempfile.TemporaryDirectory() as old, tempfile.TemporaryDirectory() as new:
+                for top, texts in ((old, files), (new, files | changes)):
+                    for name, text in texts.items():
+                        path = Path(top, "tests/drivers", name)
+                        path.parent.mkdir(parents=True, exist_ok=True)
+                        path.write_text(text)
+                run = release_drivers.Run("scenarios_test.py", "go")
+                self.assertEqual(release_drivers.changed_tests(Path(old), Path(new), run), expected, changes)
+
+    def test_an_adaptation_must_repair_its_tests(self):
+        ok, failed = "ok   test_a    1.00 s\n", "FAIL test_a\n"
+        for adapted, plain, is_needed in ((ok, failed, True), (ok, ok, False), ("", "", False)):
+            self.assertEqual(not release_drivers.judge_need("", ["test_a"], adapted, plain).problem, is_needed)
+
+    def test_an_exclusion_must_name_a_run_of_a_release(self):
+        runs = [release_drivers.Run("a_test.py"), release_drivers.Run("b_test.py", "go")]
+        for script, drivers, is_used in (
+            ("a_test.py", [], True),
+            ("b_test.py", ["go"], True),
+            ("b_test.py", ["go", "rust"], False),
+            ("c_test.py", [], False),
+        ):
+            listed = [release_drivers.Exclusion([4], script, ["test_a"], "a reason", drivers)]
+            self.assertEqual(not release_drivers.unused_exclusions(listed, 4, runs), is_used, listed)
+        numbers = {release.number for release in releases.releases()}
+        for exclusion in release_drivers.exclusions():
+            self.assertLessEqual(set(exclusion.releases), numbers, exclusion)
 
     def test_every_mixed_case_applies_to_some_version(self):
         cases = releases.mixed_cases()
