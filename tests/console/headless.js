@@ -34,8 +34,7 @@ async function exportTable(job) {
   globalThis.fetch = async (url, request) => {
     if (request.body.includes("LIMIT") && ++pages === 3 && job.fail) return kFailures[job.fail]();
     const response = await realFetch(url, request);
-    if (job.between)
-      await realFetch(new URL("../db/execute", document.baseURI), { method: "POST", body: job.between });
+    if (job.between) await realFetch(new URL("../db/execute", document.baseURI), { method: "POST", body: job.between });
     return response;
   };
   try {

@@ -3,17 +3,17 @@
 ** access path is weighed by, and window functions. The count is the same on all nodes. */
 
 enum { kWorkMax = 1 << 25, kCopyWork = 2000, kConstantsCompared = 500 };
-enum { kBytesPerWork = 8 };  /* for the short limit: copying as many bytes takes about as long */
+enum { kBytesPerWork = 8 }; /* for the short limit: copying as many bytes takes about as long */
 
 static _Thread_local struct {
-  Parse* parse;                     /* of the statement that is being compiled */
+  Parse* parse; /* of the statement that is being compiled */
   u32 work;
-  int* names;                       /* where in the list of its variables each name is, by hash; null: few names */
-  int names_end;                    /* the part of the list that is in there */
+  int* names;    /* where in the list of its variables each name is, by hash; null: few names */
+  int names_end; /* the part of the list that is in there */
 } meter;
 
 int sqlite3RunParser(Parse* parse, const char* sql) {
-  if (parse->nested) return original_sqlite3RunParser(parse, sql);   /* a part of the statement in SQL */
+  if (parse->nested) return original_sqlite3RunParser(parse, sql); /* a part of the statement in SQL */
   /* Virtual tables compile theirs when a connection meets them first: not the statement's work. */
   const __typeof__(meter) outer = meter;
   meter.parse = parse;
@@ -34,7 +34,7 @@ static int too_complex(u32 work) {
   return 1;
 }
 
-enum { kFewNames = 1000, kNameSlots = 1 << 17 };   /* ints of a list; more than twice SQLITE_MAX_VARIABLE_NUMBER */
+enum { kFewNames = 1000, kNameSlots = 1 << 17 }; /* ints of a list; more than twice SQLITE_MAX_VARIABLE_NUMBER */
 
 static int* slot_of_name(const VList* list, const char* name, int bytes) {
   u32 slot = (u32)hash_bytes(0, (const unsigned char*)name, (u32)bytes) % kNameSlots;
@@ -58,7 +58,7 @@ static int place_of_name(VList* list, const char* name, int bytes) {
 }
 
 int sqlite3ExprCompare(const Parse* parse, const Expr* one, const Expr* other, int cursor) {
-  return too_complex(1) ? 0 : original_sqlite3ExprCompare(parse, one, other, cursor);  /* 0, equal: ends the search */
+  return too_complex(1) ? 0 : original_sqlite3ExprCompare(parse, one, other, cursor); /* 0, equal: ends the search */
 }
 
 /* A constant is compared to all before it, to share its register: not with thousands of them. */
@@ -77,8 +77,8 @@ int sqlite3SrcItemAttachSubquery(Parse* parse, SrcItem* item, Select* select, in
   if (!copy || !too_complex(kCopyWork)) return attach_subquery_charged(parse, item, select, copy);
   /* SQLite goes on to the end of the FROM clauses before it minds the error: without the copies of copies that is
   ** soon. */
-  select = sqlite3SelectNew(parse, sqlite3ExprListAppend(parse, 0, sqlite3PExpr(parse, TK_NULL, 0, 0)),
-                            0, 0, 0, 0, 0, 0, 0);
+  select = sqlite3SelectNew(parse, sqlite3ExprListAppend(parse, 0, sqlite3PExpr(parse, TK_NULL, 0, 0)), 0, 0, 0, 0, 0,
+                            0, 0);
   return select && original_sqlite3SrcItemAttachSubquery(parse, item, select, 0);
 }
 

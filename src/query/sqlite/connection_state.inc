@@ -88,6 +88,4 @@ int rq_enter_own_tables(sqlite3* db, int make) {
   return before;
 }
 
-void rq_leave_own_tables(sqlite3* db, int before) {
-  db->flags = (db->flags & ~(u64)RQ_OWN_TABLES) | (u64)before;
-}
+void rq_leave_own_tables(sqlite3* db, int before) { db->flags = (db->flags & ~(u64)RQ_OWN_TABLES) | (u64)before; }

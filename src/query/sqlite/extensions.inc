@@ -1,6 +1,6 @@
 /* Extensions and their functions (patches/extensions.patch). */
 
-enum { kOwnFunction = 0x10000000 };   /* a bit of FuncDef.funcFlags that SQLite has no use for */
+enum { kOwnFunction = 0x10000000 }; /* a bit of FuncDef.funcFlags that SQLite has no use for */
 
 static void draw_for_extension(int bytes, void* out) { draw_rowid(bytes, out); }
 
@@ -38,8 +38,7 @@ static const char* unsteady(const Op* ops, int count) {
     const FuncDef* function = ops[i].p4type == P4_FUNCDEF   ? ops[i].p4.pFunc
                               : ops[i].p4type == P4_FUNCCTX ? ops[i].p4.pCtx->pFunc
                                                             : 0;
-    if (function && is_of_extension(function) && !(function->funcFlags & SQLITE_FUNC_CONSTANT))
-      return function->zName;
+    if (function && is_of_extension(function) && !(function->funcFlags & SQLITE_FUNC_CONSTANT)) return function->zName;
   }
   return 0;
 }

@@ -11,8 +11,8 @@ static int begins(const char* text, const char* with) { return strncmp(text, wit
 /* Clients can't write such a text here: their words come behind others, and sqlite_log() is refused. */
 static void note_fault(void* context, int code, const char* text) {
   if (code == SQLITE_NOMEM && begins(text, "failed ")) faults |= RQ_NO_MEMORY;
-  if ((code & 0xff) == SQLITE_CORRUPT && (begins(text, "database corruption at line ") ||
-                                          begins(text, "index corruption at line ")))
+  if ((code & 0xff) == SQLITE_CORRUPT &&
+      (begins(text, "database corruption at line ") || begins(text, "index corruption at line ")))
     faults |= strcmp(place, "sqlite3VdbeFinishMoveto") == 0 ? RQ_NO_ROW : RQ_DAMAGE;
   if (next_log) next_log(context, code, text);
 }

@@ -5,17 +5,17 @@ static int fts5_begin(sqlite3_vtab* table) {
   Fts5Config* config = full->p.pConfig;
   const int rc = fts5BeginMethod(table);
   if (rc != SQLITE_OK) return rc;
-  config->bSecureDelete = 0;     /* those two are only ever set by what the table says */
+  config->bSecureDelete = 0; /* those two are only ever set by what the table says */
   config->bPrefixInsttoken = 0;
-  config->pgsz = 0;              /* settings unknown: read with the structure */
+  config->pgsz = 0; /* settings unknown: read with the structure */
   fts5StructureInvalidate(full->p.pIndex);
-  (void)sqlite3Fts5IndexLoadConfig(full->p.pIndex);   /* of a damaged table: left unknown, 'rebuild' must work */
+  (void)sqlite3Fts5IndexLoadConfig(full->p.pIndex); /* of a damaged table: left unknown, 'rebuild' must work */
   return SQLITE_OK;
 }
 
 static int fts3_begin(sqlite3_vtab* table) {
-  ((Fts3Table*)table)->nAutoincrmerge = 0xff;         /* unknown */
-  if (!((Fts3Table*)table)->bFts4) ((Fts3Table*)table)->bHasStat = 2;   /* the same */
+  ((Fts3Table*)table)->nAutoincrmerge = 0xff;                         /* unknown */
+  if (!((Fts3Table*)table)->bFts4) ((Fts3Table*)table)->bHasStat = 2; /* the same */
   return fts3BeginMethod(table);
 }
 
@@ -44,7 +44,7 @@ static int fts3_release(sqlite3_vtab* table, int n) {
   return uncounted(((Fts3Table*)table)->db, fts3ReleaseMethod, table, n);
 }
 static int fts3_rollback_to(sqlite3_vtab* table, int n) {
-  if (!((Fts3Table*)table)->bFts4) ((Fts3Table*)table)->bHasStat = 0;   /* %_stat, which 'merge' makes, may be gone */
+  if (!((Fts3Table*)table)->bFts4) ((Fts3Table*)table)->bHasStat = 0; /* %_stat, which 'merge' makes, may be gone */
   return fts3RollbackToMethod(table, n);
 }
 static int fts3_rename(sqlite3_vtab* table, const char* name) {
@@ -52,12 +52,16 @@ static int fts3_rename(sqlite3_vtab* table, const char* name) {
   return fts3RenameMethod(table, name);
 }
 
-static const sqlite3_module fts5_methods = {
-    .xBegin = fts5_begin, .xRename = fts5RenameMethod, .xSavepoint = fts5_savepoint, .xRelease = fts5_release,
-    .xRollbackTo = fts5RollbackToMethod};
-static const sqlite3_module fts3_methods = {
-    .xBegin = fts3_begin, .xRename = fts3_rename, .xSavepoint = fts3_savepoint, .xRelease = fts3_release,
-    .xRollbackTo = fts3_rollback_to};
+static const sqlite3_module fts5_methods = {.xBegin = fts5_begin,
+                                            .xRename = fts5RenameMethod,
+                                            .xSavepoint = fts5_savepoint,
+                                            .xRelease = fts5_release,
+                                            .xRollbackTo = fts5RollbackToMethod};
+static const sqlite3_module fts3_methods = {.xBegin = fts3_begin,
+                                            .xRename = fts3_rename,
+                                            .xSavepoint = fts3_savepoint,
+                                            .xRelease = fts3_release,
+                                            .xRollbackTo = fts3_rollback_to};
 
 static void replace_methods(sqlite3* db, const char* name, sqlite3_module* ours, const sqlite3_module* methods) {
   Module* module = (Module*)sqlite3HashFind(&db->aModule, name);

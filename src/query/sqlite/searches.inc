@@ -14,7 +14,7 @@ void rq_set_case_sensitive_like(sqlite3* db, int on) {
   sqlite3ExpirePreparedStatements(db, 0);
 }
 
-static const i64 kNaiveMax = 1 << 20;   /* comparisons; up to there SQLite's own functions do */
+static const i64 kNaiveMax = 1 << 20; /* comparisons; up to there SQLite's own functions do */
 
 static int continues(unsigned char byte) { return (byte & 0xc0) == 0x80; }
 
@@ -41,7 +41,7 @@ static void quick_instr(sqlite3_context* context, int count, sqlite3_value** val
   }
   const int blobs = (sqlite3_value_type(values[0]) == SQLITE_BLOB) + (sqlite3_value_type(values[1]) == SQLITE_BLOB);
   sqlite3_value* own[2] = {values[0], values[1]};
-  if (blobs == 1) {                        /* a blob among texts is read as text, but stays what it is */
+  if (blobs == 1) { /* a blob among texts is read as text, but stays what it is */
     for (int i = 0; i < 2; ++i) own[i] = sqlite3_value_dup(values[i]);
   }
   const unsigned char* in = blobs == 2 ? sqlite3_value_blob(own[0]) : sqlite3_value_text(own[0]);
@@ -104,7 +104,7 @@ static int is_plain(const unsigned char* pattern, unsigned char any) {
   return 1;
 }
 
-static void bounded_like(sqlite3_context* context, int count, sqlite3_value** values) {   /* and GLOB */
+static void bounded_like(sqlite3_context* context, int count, sqlite3_value** values) { /* and GLOB */
   const struct compareInfo* rule = sqlite3_user_data(context);
   if (ends_in_time(values[0], values[1], kNaiveMax)) {
     likeFunc(context, count, values);
@@ -116,8 +116,10 @@ static void bounded_like(sqlite3_context* context, int count, sqlite3_value** va
   const int too_long = bytes > sqlite3_limit(sqlite3_context_db_handle(context), SQLITE_LIMIT_LIKE_PATTERN_LENGTH, -1);
   if (count == 2 && pattern && in && !too_long && is_plain(pattern, rule->matchAll)) {
     int* borders = sqlite3_malloc64(((u64)bytes + 1) * sizeof *borders);
-    if (borders) sqlite3_result_int(context, matches_parts(in, pattern, rule->matchAll, rule->noCase, borders));
-    else sqlite3_result_error_nomem(context);
+    if (borders)
+      sqlite3_result_int(context, matches_parts(in, pattern, rule->matchAll, rule->noCase, borders));
+    else
+      sqlite3_result_error_nomem(context);
     sqlite3_free(borders);
   } else if (too_long || ends_in_time(values[0], values[1], (i64)1 << 32)) {
     likeFunc(context, count, values);
@@ -129,12 +131,15 @@ static void bounded_like(sqlite3_context* context, int count, sqlite3_value** va
 static void bounded_trim(sqlite3_context* context, int count, sqlite3_value** values) {
   if (sqlite3_value_bytes(values[1]) <= 32 || ends_in_time(values[0], values[1], 1 << 28))
     trimFunc(context, count, values);
-  else sqlite3_result_error(context, "too many characters to trim", -1);
+  else
+    sqlite3_result_error(context, "too many characters to trim", -1);
 }
 
 static void bounded_patch(sqlite3_context* context, int count, sqlite3_value** values) {
-  if (ends_in_time(values[0], values[1], (i64)1 << 36)) jsonPatchFunc(context, count, values);
-  else sqlite3_result_error(context, "JSON too large to be patched", -1);
+  if (ends_in_time(values[0], values[1], (i64)1 << 36))
+    jsonPatchFunc(context, count, values);
+  else
+    sqlite3_result_error(context, "JSON too large to be patched", -1);
 }
 
 static void quick_replace(sqlite3_context* context, int count, sqlite3_value** values) {

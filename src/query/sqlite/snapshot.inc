@@ -35,7 +35,7 @@ sqlite3_uint64 rq_statistics_stamp(sqlite3* db) {
   const Table* table = sqlite3FindTable(db, "sqlite_stat1", "main");
   if (!table) return 0;
   BtCursor* rows = sqlite3_malloc(sqlite3BtreeCursorSize());
-  if (!rows) return 1;                       /* of no state: the view is made anew */
+  if (!rows) return 1; /* of no state: the view is made anew */
   sqlite3BtreeCursorZero(rows);
   u64 hash = table->tnum;
   int end = 0;
@@ -43,7 +43,7 @@ sqlite3_uint64 rq_statistics_stamp(sqlite3* db) {
   if (rc == SQLITE_OK) rc = sqlite3BtreeFirst(rows, &end);
   while (rc == SQLITE_OK && !end) {
     u32 there;
-    hash ^= sqlite3BtreePayloadSize(rows);   /* has the cursor look at the row */
+    hash ^= sqlite3BtreePayloadSize(rows); /* has the cursor look at the row */
     const unsigned char* payload = sqlite3BtreePayloadFetch(rows, &there);
     hash = hash_bytes(hash, payload, there);
     rc = sqlite3BtreeNext(rows, 0);

@@ -13,14 +13,18 @@ function respondWith(...responses) {
   return responses;
 }
 
-const failure = (status, effect, headers = {}) => () =>
-  new Response('{"results":[],"error":"failed"}', {
-    status,
-    headers: { ...headers, ...(effect && { "X-Rqlite-Effect": effect }) },
-  });
+const failure =
+  (status, effect, headers = {}) =>
+  () =>
+    new Response('{"results":[],"error":"failed"}', {
+      status,
+      headers: { ...headers, ...(effect && { "X-Rqlite-Effect": effect }) },
+    });
 const lost = () => Promise.reject(new TypeError());
-const inTransaction = (result, statement = {}) => () =>
-  new Response(JSON.stringify({ results: [result], statements: [statement], session: "t", transaction: "open" }));
+const inTransaction =
+  (result, statement = {}) =>
+  () =>
+    new Response(JSON.stringify({ results: [result], statements: [statement], session: "t", transaction: "open" }));
 const errorOf = (response) => {
   respondWith(response);
   return post(kBase, ["DELETE FROM t"], {}).then(assert.fail, (error) => error);
