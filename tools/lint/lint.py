@@ -2,8 +2,9 @@
 """Runs the usual linters on every source file that exempt.txt does not list.
 
 C++: clang-format and clang-tidy. Rust: rustfmt and clippy. Python: ruff, and mypy unless it is a test. Shell:
-shellcheck. Go: gofmt and go vet. Java: checkstyle. TypeScript and .mjs files: Biome, and tsc for a project. A linter
-that is missing is a failure. The tree is walked, because a bare machine has no git.
+shellcheck. Go: gofmt and go vet. Java: checkstyle. TypeScript and JavaScript: Biome, and tsc for a project. Protocol
+Buffers and the C fragments that SQLite includes: clang-format. A linter that is missing is a failure, and so is a file
+of a kind that languages.py does not know. The tree is walked, because a bare machine has no git.
 """
 
 import argparse
@@ -17,24 +18,15 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import clang_tidy
+from languages import language_of
 
 HERE = Path(__file__).resolve().parent
 TOP = HERE.parent.parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "rqlitepp"  # shared by all clones
 SKIPPED_DIRECTORIES = {".git", ".cache", "__pycache__", "node_modules"}
 SKIPPED_AT_TOP = {"build", "target"}
-LANGUAGES = {".cc": "c++", ".h": "c++", ".c": "c++", ".rs": "rust", ".py": "python", ".sh": "shell", ".bash": "shell"}
-LANGUAGES |= {".go": "go", ".java": "java", ".ts": "typescript", ".mts": "typescript", ".mjs": "typescript"}
 
 Check = Callable[[list[str]], list[str]]  # files -> problems
-
-
-def language_of(name: str) -> str | None:
-    path = TOP / name
-    if path.suffix or not path.is_file():
-        return LANGUAGES.get(path.suffix)
-    with path.open("rb") as file:
-        return "shell" if re.match(rb"#!.*\b(ba|da)?sh\b", file.readline(80)) else None
 
 
 def all_files() -> Iterator[str]:
@@ -137,11 +129,17 @@ def tsc(files: list[str]) -> list[str]:
     return [problem for project in projects for problem in run("node", compiler, "--noEmit", "--project", project)]
 
 
+def unknown_kind(files: list[str]) -> list[str]:
+    advice = "add a linter for its language, or list its kind as data in tools/lint/languages.py"
+    return [f"{name}: no linter reads this file; {advice}" for name in files]
+
+
 def linters(build: Path, fix: bool) -> dict[str, tuple[str, Check]]:
-    """By name: the language and the check."""
+    """By name: the languages, separated by spaces, and the check."""
     clang_format = ["-i"] if fix else ["--dry-run", "--Werror"]
     return {
-        "clang-format": ("c++", lambda files: run("clang-format-16", *clang_format, *files)),
+        "unknown-kind": ("unknown", unknown_kind),
+        "clang-format": ("c++ c-fragment protobuf", lambda files: run("clang-format-16", *clang_format, *files)),
         "clang-tidy": ("c++", lambda files: clang_tidy.check(TOP, build, CACHE / "clang-tidy-passed", files)),
         "rustfmt": ("rust", lambda files: rustfmt(files, fix)),
         "clippy": ("rust", clippy),
@@ -171,8 +169,9 @@ def main() -> int:
     if missing := set(chosen) - set(present):
         parser.error("no such file in the repository: " + ", ".join(sorted(missing)))
     results = {"exempt.txt": [f"{name} is gone: move or delete its line" for name in sorted(exempt - set(present))]}
-    for linter, (language, check) in linters(options.build.resolve(), options.fix).items():
-        files = [name for name in chosen if name not in exempt and language_of(name) == language]
+    language = {name: language_of(TOP, name) for name in chosen if name not in exempt}
+    for linter, (languages, check) in linters(options.build.resolve(), options.fix).items():
+        files = [name for name in language if language[name] in languages.split()]
         if files and (not options.only or linter in options.only):
             try:
                 results[linter] = check(files)

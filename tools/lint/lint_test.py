@@ -25,8 +25,17 @@ CLEAN = {
     "clients/a/A.java": "class A {\n}\n",
     "clients/a/tsconfig.json": "{}\n",
     "clients/a/a.ts": "export const one: number = 1;\n",
+    "tests/a.sql": "SELECT 1;\n",
+    "tests/a.sqlite": "SQLite format 3\0",
+    "tests/fuzz/corpus/a/input": "any text\n",
 }
 FAULTS = [
+    ("unknown-kind", "tools/a.rb", "puts 1\n"),
+    ("unknown-kind", "src/a.cpp", "int one();\n"),
+    ("unknown-kind", "tools/b", "#!/usr/bin/perl\n"),
+    ("unknown-kind", "examples/a.css", "a {}\n"),  # only the console's style sheets have a linter
+    ("clang-format", "src/a.inc", "int  one();\n"),
+    ("clang-format", "src/a.proto", "message  A {}\n"),
     ("clang-format", "src/a.cc", "int  one();\n"),
     ("clang-tidy", "src/a.cc", "int BadName();\n"),
     ("clang-tidy", "src/a.h", CLEAN["src/a.h"] + "int BadName();\n"),
@@ -42,6 +51,7 @@ FAULTS = [
     ("go-vet", "clients/a/a.go", "package a\n\nfunc A(n int) { n = n }\n"),
     ("checkstyle", "clients/a/A.java", "import java.util.List;\n\nclass A {\n}\n"),
     ("biome", "clients/a/a.ts", "export const one: any = 1;\n"),
+    ("biome", "tests/a.js", "debugger;\n"),
     ("tsc", "clients/a/a.ts", "export const one: string = 1;\n"),
     ("shellcheck", "tools/a", "#!/bin/sh\necho $1\n"),
 ]
