@@ -205,7 +205,9 @@ def test_a_rolling_upgrade_of_a_cluster_from_init_keeps_its_users_and_its_archiv
         for node in cluster.nodes:
             node.binary = OLD_BINARY
         first, second, _ = nodes = cluster.start().nodes
-        timeline, kept, written = sync(first)["timeline"], add_user(first, "kept"), []
+        kept, written = add_user(first, "kept"), ["first"]
+        write(first, "first")
+        timeline = sync(first)["timeline"]
         for node in nodes:
             for leader in (first, second):  # at first both are old, then only the second, then only the third node
                 make_leader(leader)
