@@ -4,20 +4,24 @@
 import contextlib
 import functools
 import gzip
+import io
 import json
 import os
 import random
 import re
+import signal
 import sqlite3
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
+from unittest import mock
 
-from harness import Cluster, run_tests
+from harness import Cluster, run_tests, wait_for
 from postgresql_test import IMPORT, TOP, check_refused, imported, pg_dump, psql
 
 sys.path.insert(0, IMPORT)
+from pgimport.cli import import_into
 from pgimport.columns import Options
 from pgimport.dump import Dump, Refusal
 from pgimport.importer import Import
@@ -220,6 +224,40 @@ def test_money_is_exact_after_the_conversion_of_the_manual():
     with opened(dump_of("bank", "CREATE TABLE accounts AS SELECT 0.30 AS balance;" + conversion)) as (db, report):
         assert db.execute("SELECT balance - 10 - 20 FROM accounts").fetchall() == [(0,)]
         assert "balance" not in report
+
+
+def test_an_sqlite_with_icu_writes_the_same_file():
+    dump = """CREATE TABLE public.users (name text, loud text GENERATED ALWAYS AS (upper(name)) STORED);
+COPY public.users (name) FROM stdin;
+Émile é
+\\N
+\\.
+CREATE UNIQUE INDEX one_name ON public.users USING btree (lower(name));
+-- PostgreSQL database dump complete
+"""
+
+    class WithIcu(sqlite3.Connection):
+        def __init__(self, *arguments, **options):
+            super().__init__(*arguments, **options)
+            self.create_function("lower", 1, lambda text: text and text.lower(), deterministic=True)
+            self.create_function("upper", 1, lambda text: text and text.upper(), deterministic=True)
+
+    with tempfile.TemporaryDirectory() as folder, Cluster(1) as cluster:
+        path = Path(folder, "users.db")
+        with mock.patch("sqlite3.connect", functools.partial(sqlite3.connect, factory=WithIcu)):
+            import_into(path, Dump(io.BytesIO(dump.encode())), Options(STACKS["django"], None, {}), lambda: None)
+        node = cluster.start().leader()
+        assert node.json("POST", "/db/load", path.read_bytes()) == {"results": []}  # no index was rebuilt
+        assert node.rows("SELECT loud FROM users") == [["ÉMILE é"], [None]]
+
+
+def test_a_stopped_import_leaves_no_new_file():
+    with tempfile.TemporaryDirectory() as folder:
+        with subprocess.Popen([IMPORT, "new"], cwd=folder, stdin=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+            wait_for(lambda: "new-journal" in os.listdir(folder), "the transaction")
+            process.send_signal(signal.SIGTERM)
+            assert process.wait(60) == 130 and process.stderr.read().endswith(b"interrupted\nnew was not changed\n")
+        assert not os.listdir(folder)
 
 
 def test_a_failure_names_the_format_and_leaves_no_new_file():

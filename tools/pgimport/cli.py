@@ -8,15 +8,20 @@ import argparse
 import contextlib
 import datetime
 import re
+import signal
 import sqlite3
 import sys
 import zoneinfo
+from collections.abc import Callable
 from pathlib import Path
 
 from .columns import Options
 from .dump import Dump, Refusal
 from .importer import Import
+from .letter_case import use_ascii_case
 from .stacks import PLAIN, STACKS
+
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
 
 def time_zone(name: str) -> datetime.tzinfo:
@@ -65,7 +70,7 @@ def parse_arguments() -> tuple[str, Options]:
     return arguments.file, Options(STACKS.get(arguments.stack, PLAIN), arguments.time_zone, dict(arguments.type))
 
 
-def import_into(path: Path, dump: Dump, options: Options) -> tuple[Import, bool]:
+def import_into(path: Path, dump: Dump, options: Options, before_commit: Callable[[], object]) -> tuple[Import, bool]:
     """Also returns whether the rows have reached the main file."""
     if sqlite3.sqlite_version_info < (3, 35):
         raise Refusal(f"Python uses SQLite {sqlite3.sqlite_version}; run this program where it has 3.35 or later")
@@ -75,21 +80,30 @@ def import_into(path: Path, dump: Dump, options: Options) -> tuple[Import, bool]
             on_failure.callback(path.unlink)
         with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as db:
             db.execute("PRAGMA foreign_keys = OFF")  # they are checked at the end
+            use_ascii_case(db)
             db.execute("BEGIN IMMEDIATE")
             work = Import(dump, db, options, path.parent)
             work.run()
+            before_commit()
             db.execute("COMMIT")
             on_failure.pop_all()
             # Only the main file is uploaded, and closing does not empty the WAL while another connection is open.
-            is_busy = db.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()[0]
-    return work, not is_busy
+            with contextlib.suppress(sqlite3.Error):
+                return work, not db.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()[0]
+    return work, False
 
 
 def main() -> int:
     path, options = parse_arguments()
     dump = Dump(sys.stdin.buffer)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        work, is_complete = import_into(Path(path).resolve(), dump, options)
+        work, is_complete = import_into(
+            Path(path).resolve(), dump, options, lambda: signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+        )
+    except KeyboardInterrupt:
+        print(f"rqlite-pg-import: interrupted\n{path} was not changed", file=sys.stderr)
+        return 130
     except (Refusal, sqlite3.Error, OSError, OverflowError) as error:
         place = f"line {dump.line_number} of the dump" if dump.line_number else path
         print(f"rqlite-pg-import: {place}: {error}\n{path} was not changed", file=sys.stderr)
@@ -101,7 +115,7 @@ def main() -> int:
     if not is_complete:
         print(
             f"rqlite-pg-import: the rows are still in {path}-wal, because another program is reading the "
-            "file; close that program before you load the file",
+            "file or the disk is full; correct that before you load the file",
             file=sys.stderr,
         )
     return 0 if is_complete else 1
