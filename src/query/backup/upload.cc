@@ -4,6 +4,7 @@
 
 #include "backup/image_check.h"
 #include "base/log.h"
+#include "sql/index_repair.h"
 #include "text/line_ends.h"
 
 namespace rq::backup {
@@ -170,12 +171,33 @@ Result<Received> Upload::finish_image() {
     log::warn("backup",
               "the database file has no tables. If it was copied while in use, they may still be in its -wal file" +
                   std::string(kCopyWhole));
+  RQ_TRY(const sql::IndexRepair repair,
+         sql::repair_indexes(
+             {.path = unfinished_path(), .clock = options_.clock, .cache_kib = 8192, .statements_cached = 0},
+             {.cancellation = this}));
+  if (!repair.problem.empty()) return fail(Errc::Corrupt, "invalid SQLite data: " + repair.problem);
+  Received received{.is_image = true, .name = options_.name, .bytes = bytes_, .digest = digest_.value()};
+  received.warning = repair.warning();
+  if (!received.warning.empty()) log::warn("backup", received.warning);
   RQ_CHECK(file_->write_at(kVersions, kWalMode));
+  if (repair.modified) RQ_CHECK(measure_again(received));
   RQ_CHECK(file_->sync());
   RQ_CHECK(options_.disk->rename(unfinished_path(), options_.staging_dir + "/" + options_.name));
   file_.reset();
   RQ_CHECK(options_.disk->sync_dir(options_.staging_dir));
-  return Received{.is_image = true, .name = options_.name, .bytes = bytes_, .digest = digest_.value()};
+  return received;
+}
+
+Result<> Upload::measure_again(Received& received) {
+  constexpr std::size_t kChunkBytes = 1u << 20;
+  Digest digest;
+  for (received.bytes = 0; !canceled();) {
+    RQ_TRY(const std::string chunk, file_->read_at(received.bytes, kChunkBytes));
+    if (chunk.empty()) return received.digest = digest.value(), Result<>();
+    digest.add(chunk);
+    received.bytes += chunk.size();
+  }
+  return fail(Errc::Canceled);
 }
 
 }  // namespace rq::backup

@@ -1,13 +1,14 @@
 // Upload: a body that a client sends to replace the database (an SQLite image) or to change it (SQL text).
 //
-// It comes in pieces. An image goes to a file in the staging folder and is checked as a whole at the end; text is
-// collected in memory as UTF-8, up to a limit. Which of the two it is its first bytes tell, and whether it is packed
-// with gzip, whatever a client says of it. (Packed twice is taken, too: a backup that was packed, sent by a program
-// that packs what it sends.) An image ends up as a file in WAL mode, complete and synced with its name; until finish()
-// hands it out, the file goes away with the Upload. Threads: one at a time, but cancel(), received() and checking()
-// from any. Blocks on the disk. Errors of write() and finish(): Errc::Corrupt "invalid SQLite data...", BadRequest
-// (damaged gzip), Sql (no text in its encoding; says where), TooLarge (text; says what to do), Truncated "EOF"
-// (images_only: less than 32 bytes), NoSpace, Io, Canceled. After an error it is over.
+// It comes in pieces. An image goes to a file in the staging folder and is checked as a whole at the end, which
+// also rebuilds wrong indexes (sql/index_repair.h); text is collected in memory as UTF-8, up to a limit. Which of the
+// two it is its first bytes tell, and whether it is packed with gzip, whatever a client says of it. (Packed twice is
+// taken, too: a backup that was packed, sent by a program that packs what it sends.) An image ends up as a file in WAL
+// mode, complete and synced with its name; until finish() hands it out, the file goes away with the Upload. Threads:
+// one at a time, but cancel(), received() and checking() from any. Blocks on the disk. Errors of write() and finish():
+// Errc::Corrupt "invalid SQLite data...", BadRequest (damaged gzip), Sql (no text in its encoding; says where),
+// TooLarge (text; says what to do), Truncated "EOF" (images_only: less than 32 bytes), NoSpace, Io, Canceled. After an
+// error it is over.
 //
 // Text that the memory budget has no buffer space for waits in the staging folder. finish() reserves its
 // request_cost(), or fails with Errc::Busy.
@@ -36,6 +37,7 @@ struct Received {
   std::uint64_t bytes = 0;
   std::string digest;  // rq::Digest of it
   MemoryBudget::Reservation memory = {};  // for `sql`
+  std::string warning = {};               // about the image
 };
 
 struct UploadOptions {
@@ -71,6 +73,7 @@ class Upload final : private sql::Cancellation {
   Result<Received> finish_text();
   Result<> append_to_image(std::string_view bytes);
   Result<Received> finish_image();
+  Result<> measure_again(Received& received);
   std::string unfinished_path() const {
     return options_.staging_dir + "/" + std::string(kUploadPrefix) + options_.name;
   }

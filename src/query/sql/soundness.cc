@@ -39,32 +39,10 @@ std::string missing_function(std::string_view error) {
   return {};
 }
 
-// A PRAGMA is compiled as a whole: what one table lacks keeps all from being looked at.
-Result<Statement> prepare_check(Connection& connection) {
-  sqlite3_collation_needed(connection.handle(), nullptr, add_collation);
-  std::set<std::string> added;
-  for (bool modules = true;;) {
-    Result<Statement> check = connection.prepare(kCheck, Connection::Reuse::Fresh);
-    if (check || check.error().code != Errc::Sql) return check;
-    const std::string function = missing_function(check.error().detail);
-    if (!function.empty() && added.insert(function).second) {
-      sqlite3_create_function_v2(connection.handle(), function.c_str(), -1,
-                                 SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, nullptr, no_value, nullptr,
-                                 nullptr, nullptr);
-    } else if (std::exchange(modules, false)) {
-      sqlite3_drop_modules(connection.handle(), nullptr);  // one of its virtual tables can't be opened
-      // what SQLite has learned of it counts as one that can
-      RQ_CHECK(connection.run("PRAGMA writable_schema=RESET"));
-    } else {
-      return check;
-    }
-  }
-}
-
 Result<Soundness> look(Connection& connection) {
   Soundness out;
   RQ_CHECK(connection.run("PRAGMA ignore_check_constraints=ON"));
-  RQ_TRY(Statement check, prepare_check(connection));
+  RQ_TRY(Statement check, prepare_with_stand_ins(connection, kCheck));
   int code = SQLITE_OK;
   while (out.damage.empty() && (code = check.step()) == SQLITE_ROW) {
     const auto* text = reinterpret_cast<const char*>(sqlite3_column_text(check.handle(), 0));
@@ -82,6 +60,28 @@ Result<Soundness> look(Connection& connection) {
 }
 
 }  // namespace
+
+// A PRAGMA is compiled as a whole: what one table lacks keeps all from being looked at.
+Result<Statement> prepare_with_stand_ins(Connection& connection, const char* pragma) {
+  sqlite3_collation_needed(connection.handle(), nullptr, add_collation);
+  std::set<std::string> added;
+  for (bool modules = true;;) {
+    Result<Statement> check = connection.prepare(pragma, Connection::Reuse::Fresh);
+    if (check || check.error().code != Errc::Sql) return check;
+    const std::string function = missing_function(check.error().detail);
+    if (!function.empty() && added.insert(function).second) {
+      sqlite3_create_function_v2(connection.handle(), function.c_str(), -1,
+                                 SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, nullptr, no_value, nullptr,
+                                 nullptr, nullptr);
+    } else if (std::exchange(modules, false)) {
+      sqlite3_drop_modules(connection.handle(), nullptr);  // one of its virtual tables can't be opened
+      // what SQLite has learned of it counts as one that can
+      RQ_CHECK(connection.run("PRAGMA writable_schema=RESET"));
+    } else {
+      return check;
+    }
+  }
+}
 
 Result<Soundness> check_soundness(Connection& connection, const Budget& budget) {
   connection.arm(budget);

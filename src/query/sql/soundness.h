@@ -23,4 +23,8 @@ struct Soundness {
 // Canceled. Else Io, Internal.
 Result<Soundness> check_soundness(Connection& connection, const Budget& budget);
 
+// Compiles one of SQLite's checks. A function that the schema needs and the connection lacks returns NULL from now on,
+// and such a collation compares bytes.
+Result<Statement> prepare_with_stand_ins(Connection& connection, const char* pragma);
+
 }  // namespace rq::sql

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "ledger/sqlite_wal.h"
 #include "sql/connection.h"
+#include "sql/index_repair.h"
 #include "sql/soundness.h"
 
 namespace rq::import {
@@ -181,6 +182,11 @@ Result<> check_image(const std::string& vfs, const std::string& path, const std:
   if (!damage.empty()) return fail(Errc::Corrupt, what + " is damaged: " + damage);
   if (!seen->remark.empty())
     log::warn("import", what + " is usable, but SQLite's integrity check reports: " + seen->remark);
+  connection->reset();
+  RQ_TRY(const sql::IndexRepair repair, sql::repair_indexes({.path = path, .vfs = vfs, .statements_cached = 0}, {}));
+  // The old node has served these rows, so they do not stop the import.
+  for (const std::string& text : {repair.warning(), repair.problem})
+    if (!text.empty()) log::warn("import", what + ": " + text);
   return {};
 }
 

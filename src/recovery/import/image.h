@@ -17,7 +17,8 @@ Result<> build_image(io::Disk& disk, const std::string& vfs, const Snapshot& sna
 
 // Whether the file begins as an SQLite database does.
 Result<bool> looks_like_database(io::Disk& disk, const std::string& path);
-// Opens it, switches it to WAL mode, looks for damage (sql/soundness.h). Errc::Corrupt with `what` in the text.
+// Opens it, switches it to WAL mode, looks for damage (sql/soundness.h), rebuilds wrong indexes.
+// Errc::Corrupt with `what` in the text.
 Result<> check_image(const std::string& vfs, const std::string& path, const std::string& what);
 // Folds the WAL in and removes it and its index: the file alone is the database. Closed and durable when it returns.
 Result<> settle_image(io::Disk& disk, const std::string& vfs, const std::string& path);
