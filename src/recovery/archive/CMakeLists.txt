@@ -1,4 +1,4 @@
-component(archive COLD DEPS base io text backup LIBS dep_rust dep_openssl TEST_DEPS test_support
+component(archive COLD DEPS base io text sql backup LIBS dep_rust dep_openssl TEST_DEPS test_support
   SEARCHES SLOW *ObjectStorage* */s3* */gcs* */azure* *_encrypted EncryptedStorageTest.* WatchedStorage.*)
 
 if(RQ_TESTS)

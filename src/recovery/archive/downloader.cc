@@ -3,10 +3,12 @@
 #include <algorithm>
 
 #include "archive/checksum.h"
+#include "archive/journal_download.h"
 #include "archive/rules.h"
 #include "archive/stamps.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "text/unpack.h"
 
 namespace rq::archive {
@@ -110,15 +112,16 @@ std::string Downloader::alternative_to(const std::string& damaged) {
 }
 
 Result<Download> Downloader::fetch(const std::string& file, const std::string& dir, const std::string& name) {
-  backup::Upload upload(
-      {.disk = &disk_, .clock = &clock_, .staging_dir = dir, .name = name, .encoding = {}, .images_only = true});
+  const backup::UploadOptions options{
+      .disk = &disk_, .clock = &clock_, .staging_dir = dir, .name = name, .encoding = {}, .images_only = true};
+  std::optional<backup::Upload> upload(options);
   text::Unpacker unpacker;
   Sha256 sum;
   Progress progress(clock_);
   StoredFile stored;
   const text::Sink take = [&](std::string_view bytes) {
     sum.add(bytes);
-    return upload.write(bytes);
+    return upload->write(bytes);
   };
   const Result<> downloaded = place_.get(
       file, time_left(),
@@ -147,8 +150,18 @@ Result<Download> Downloader::fetch(const std::string& file, const std::string& d
   if (const std::string found = sum.value(); !wanted.empty() && found != wanted)
     return fail(Errc::Corrupt, config_.target.shown(file) + " is damaged: its SHA-256 is " + found + ", and was " +
                                    wanted + " when it was saved");
+  // Our own backups have a checksum, and are complete by themselves.
+  RQ_TRY(const std::vector<std::string> journals,
+         wanted.empty() ? journals_beside(place_, file, time_left()) : std::vector<std::string>());
+  if (!journals.empty()) {
+    log::warn(kLog, "auto-restore: reading " + config_.target.shown(file) + " again, together with its " +
+                        joined(journals, " and ") + " file");
+    upload.emplace(options);
+    RQ_CHECK(download_with_journals(place_, disk_, {file, journals, dir + "/" + name + ".whole", time_left()},
+                                    [&](std::string_view bytes) { return upload->write(bytes); }));
+  }
   log::info(kLog, "auto-restore file downloaded in " + go_duration_text(clock_.now() - begun_));
-  RQ_TRY(backup::Received image, upload.finish());
+  RQ_TRY(backup::Received image, upload->finish());
   return Download{.image = std::move(image), .settings = label(stored, kLabelSettings), .file = stored};
 }
 
