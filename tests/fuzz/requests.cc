@@ -10,6 +10,7 @@
 #include "http/request_target.h"
 #include "net/search_list.h"
 #include "sql/dates.h"
+#include "session/dump_filter.h"
 #include "sql/statement_facts.h"
 
 #include <string>
@@ -80,8 +81,10 @@ void hrana_message(std::string_view input) {
 void sql_text(std::string_view input) {
   (void)sql::examine(input);
   std::size_t end = 0;
+  session::DumpFilter filter;
   sql::StatementScanner scanner(input);
   for (sql::StatementFacts facts; scanner.next(facts);) {
+    (void)filter.next(facts);
     if (facts.text.empty()) continue;
     RQ_ASSERT(facts.text.data() >= input.data() + end);  // forward, within the text
     end = static_cast<std::size_t>(facts.text.data() - input.data()) + facts.text.size();

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "session/dump_filter.h"
 #include "session/script.h"
 #include "shell/interrupt.h"
 #include "sql/additions.h"
@@ -24,6 +25,9 @@ namespace {
 constexpr std::size_t kDumpWindowBytes = 256U << 10U;
 constexpr std::size_t kDumpStatementBytesMax = 512U << 20U;
 constexpr std::int64_t kLocalCacheKib = 32768;
+constexpr const char* kRolledBack =
+    "ROLLBACK discards the changes; sqlite3 ends a dump with it if the database is corrupt, so try its .recover "
+    "command";
 
 // Runs the statements of a dump. Those in autocommit mode share transactions, because a commit for each row is slow.
 class LocalLoad final : private sql::Authorizer, private sql::Cancellation {
@@ -35,6 +39,22 @@ class LocalLoad final : private sql::Authorizer, private sql::Cancellation {
   }
 
   Result<> run(const sql::StatementFacts& facts) {
+    RQ_TRY(const session::DumpFilter::Step step, filter_.next(facts));
+    sql::StatementScanner before(step.before);
+    for (sql::StatementFacts added; before.next(added) && added.verb != sql::Verb::Empty;) RQ_CHECK(run_as_is(added));
+    return step.skip ? Result<>() : run_as_is(facts);
+  }
+
+  Result<> finish() {
+    RQ_CHECK(filter_.finish());
+    RQ_CHECK(set_batching(false));
+    if (connection_->in_transaction())
+      return fail(Errc::Sql, "a transaction was left open, so the dump is probably truncated");
+    return check_inserted_rows();
+  }
+
+ private:
+  Result<> run_as_is(const sql::StatementFacts& facts) {
     using session::Kind;
     const Kind kind = session::classify(facts).kind;
     if (kind == Kind::Tuning) return {};
@@ -49,23 +69,12 @@ class LocalLoad final : private sql::Authorizer, private sql::Cancellation {
       RQ_CHECK(set_batching(facts.verb != sql::Verb::Vacuum &&
                             (kind == Kind::Read || kind == Kind::Write || kind == Kind::Setting)));
     }
-    if (kind == Kind::Rollback && wrote_)
-      return fail(Errc::Sql,
-                  "ROLLBACK discards the changes; sqlite3 ends a dump with it if the database is corrupt, "
-                  "so try its .recover command");
+    if (kind == Kind::Rollback && wrote_) return fail(Errc::Sql, kRolledBack);
     wrote_ = wrote_ || kind == Kind::Write;
     RQ_CHECK(choose_enforcement(facts));
     return execute(std::string(facts.text));
   }
 
-  Result<> finish() {
-    RQ_CHECK(set_batching(false));
-    if (connection_->in_transaction())
-      return fail(Errc::Sql, "a transaction was left open, so the dump is probably truncated");
-    return check_inserted_rows();
-  }
-
- private:
   // As on a node, a dump reaches neither other files nor the memory of the process.
   int authorize(sql::Connection& /*connection*/, int action, const char* first, const char* second,
                 const char* /*schema*/, const char* /*trigger*/) override {
@@ -85,8 +94,8 @@ class LocalLoad final : private sql::Authorizer, private sql::Cancellation {
   // SQLite has counted.
   Result<> choose_enforcement(const sql::StatementFacts& facts) {
     sql::TokenCursor tokens(facts.text);
-    const bool waits = foreign_keys_ && tokens.take("insert") && tokens.take("into") &&
-                       rq_foreign_keys_violated(connection_->handle()) == 0;
+    const bool waits = foreign_keys_ && tokens.take("insert") && (!tokens.take("or") || tokens.take("ignore")) &&
+                       tokens.take("into") && rq_foreign_keys_violated(connection_->handle()) == 0;
     if (waits && !earlier_violations_) {
       RQ_TRY(earlier_violations_, violations());
     }
@@ -136,6 +145,7 @@ class LocalLoad final : private sql::Authorizer, private sql::Cancellation {
   }
 
   const std::unique_ptr<sql::Connection> connection_;
+  session::DumpFilter filter_;
   bool foreign_keys_;
   bool changes_rows_ = false;  // these two: of the statement that was compiled last
   std::string dropped_;
@@ -146,11 +156,13 @@ class LocalLoad final : private sql::Authorizer, private sql::Cancellation {
 
 Result<> run_dump_statements(TextInput& dump, LocalLoad& load, Progress& progress) {
   std::int64_t line = 1;
+  bool at_beginning = true;
   for (std::size_t size = kDumpWindowBytes; size <= kDumpStatementBytesMax;) {
     if (interrupted()) return fail(Errc::Canceled, "interrupted");
     std::string window(dump.peek(size));
     if (const std::optional<Error>& problem = dump.problem()) return fail(*problem);
     if (!dump.is_plain()) text::end_comments(window);
+    if (at_beginning) session::replace_shell_command(window);
     const bool last = window.size() < size;
     const auto line_at = [&](std::size_t offset) {
       return line + std::ranges::count(std::string_view(window).substr(0, offset), '\n');
@@ -160,13 +172,14 @@ Result<> run_dump_statements(TextInput& dump, LocalLoad& load, Progress& progres
     for (sql::StatementFacts facts; scanner.next(facts) && facts.verb != sql::Verb::Empty;) {
       const auto begin = static_cast<std::size_t>(facts.text.data() - window.data());
       if (!last && begin + facts.text.size() == window.size()) break;  // it continues in the next window
-      if (const Result<> done = load.run(facts); !done)
-        return fail(done.error().code, "line " + std::to_string(line_at(begin)) + ": " + done.error().text());
+      const Result<> done = session::ends_failed_dump(window, facts) ? fail(Errc::Sql, kRolledBack) : load.run(facts);
+      if (!done) return fail(done.error().code, "line " + std::to_string(line_at(begin)) + ": " + done.error().text());
       used = begin + facts.text.size();
     }
     if (last) return {};
     line = line_at(used);
     dump.pass(used);
+    at_beginning = at_beginning && used == 0;
     progress.show(dump.bytes(), dump.file_size());
     size = used == 0 ? 2 * size : kDumpWindowBytes;
   }
