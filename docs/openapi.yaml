@@ -364,6 +364,10 @@ paths:
       responses:
         "200":
           description: The backup. If it cannot be completed, the connection is reset.
+          headers:
+            X-Rqlite-Data-Version:
+              description: For `if_data_version` of a load. Absent below feature version 17.
+              schema: {type: string}
           content:
             application/octet-stream: {schema: {$ref: "#/components/schemas/File"}}
             application/sql: {schema: {$ref: "#/components/schemas/File"}}
@@ -391,6 +395,10 @@ paths:
           in: query
           description: Add `line` to the result of a failed statement.
           schema: {$ref: "#/components/schemas/Switch"}
+        - name: if_data_version
+          in: query
+          description: Load a database file only if nothing was written since the backup with this `X-Rqlite-Data-Version`.
+          schema: {type: string}
       requestBody: {$ref: "#/components/requestBodies/Upload"}
       responses:
         "200":
@@ -402,6 +410,10 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "412":
+          description: The database no longer has the version in `if_data_version`. Nothing was loaded.
+          content:
+            text/plain: {schema: {type: string}}
         "413": {$ref: "#/components/responses/TooLarge"}
         "500": {$ref: "#/components/responses/Failed"}
         "503": {$ref: "#/components/responses/Unavailable"}

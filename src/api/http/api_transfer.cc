@@ -83,6 +83,11 @@ std::uint64_t size_of_database(std::string_view start) {
   return (page == 1 ? 65536 : page) * number(kPageCount, 4);
 }
 
+// Of the parameter if_data_version. 0: it is absent or invalid.
+std::uint64_t required_version(const Parameters& parameters) {
+  return to_number<std::uint64_t>(parameters.if_data_version.value_or(""), 16).value_or(0);
+}
+
 int status_of_backup(const Error& error, bool redirect) {
   switch (error.code) {
     case Errc::LeaderNotFound:
@@ -120,7 +125,8 @@ void Api::backup(Call& call) {
                     const std::shared_ptr<ByteSource> opened = std::move(reply.source);
                     const auto waiting = std::make_shared<FirstPiece>(opened);
                     exchange->on_net_thread([waiting, exchange] { waiting->watch(exchange); });
-                    opened->next([this, exchange, waiting, type, failed](Result<Piece> first) {
+                    opened->next([this, exchange, waiting, type, failed,
+                                  version = reply.data_version](Result<Piece> first) {
                       std::shared_ptr<ByteSource> source = waiting->take();
                       if (!first) return failed(first.error());
                       // or a part would pass for the whole
@@ -129,6 +135,7 @@ void Api::backup(Call& call) {
                       if (revoked && revoked()) return respond_empty(*exchange, 401, false);
                       Response response{
                           .status = 200, .headers = headers_for(*exchange, type), .body = std::move(first->bytes)};
+                      if (version != 0) response.headers += "X-Rqlite-Data-Version: " + hex_text(version) + "\r\n";
                       if (!first->last) {
                         response.more = std::move(source);
                         if (const std::uint64_t size = size_of_database(response.body); size > response.body.size())
@@ -177,8 +184,10 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
     if (boot_ && bytes_ >= kBootHeader && !may_boot()) return;  // again: much time may have passed
     upload_->finish([self = shared_from_this()](Result<Upload> upload) {
       if (!upload) return self->refuse(upload.error());
+      if (!upload->is_image && self->call_.target.parameters.if_data_version)
+        return self->refuse({Errc::BadRequest, "if_data_version applies only to a database file; remove it for SQL"});
       self->exchange().effect.reset();  // from here on, a failure may follow the proposal
-      if (upload->is_image) return self->load(upload->image);
+      if (upload->is_image) return self->load(upload->image, upload->warning);
       self->exchange().memory = std::move(upload->memory);
       self->run(std::move(upload->sql));
     });
@@ -222,18 +231,22 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
     }
   }
 
-  void load(const pb::LoadImage& image) {
-    api_.backend_.load_image(image, api_.routing(call_),
-                             [self = shared_from_this()](const Result<Index>& result, const std::string& served_by) {
-                               if (!result) return self->load_failed(result.error());
-                               if (self->boot_) {
-                                 self->api_.metrics_.counter("store", "num_boots").add();
-                                 return self->api_.respond(self->exchange(), 200, {}, {});
-                               }
-                               const std::uint32_t render = render_of(self->call_.target.parameters) & command::kPretty;
-                               self->api_.respond(self->exchange(), 200, kPlainText, command::render_body({}, render),
-                                                  "X-Rqlite-Served-By: " + header_value(served_by) + "\r\n");
-                             });
+  void load(const pb::LoadImage& image, const std::string& warning) {
+    api_.backend_.load_image(
+        image, required_version(call_.target.parameters), api_.routing(call_),
+        [self = shared_from_this(), warning](const Result<Index>& result, const std::string& served_by) {
+          result ? self->loaded(served_by, warning) : self->load_failed(result.error());
+        });
+  }
+
+  void loaded(const std::string& served_by, const std::string& warning) {
+    const std::string headers = warning.empty() ? "" : "X-Rqlite-Warning: " + header_value(warning) + "\r\n";
+    if (boot_) {
+      api_.metrics_.counter("store", "num_boots").add();
+      return api_.respond(exchange(), 200, {}, {}, headers);
+    }
+    api_.respond(exchange(), 200, kPlainText, command::render_body({.warning = warning}, render() & command::kPretty),
+                 "X-Rqlite-Served-By: " + header_value(served_by) + "\r\n" + headers);
   }
 
   void load_failed(const Error& error) {
@@ -245,6 +258,8 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
         return respond(503, boot_ ? "not leader" : "leader not found");
       case Errc::Unauthorized:
         return respond(401, "remote load not authorized");
+      case Errc::TransactionConflict:
+        return respond(412, error.text());
       case Errc::TooLarge:
         return respond(413, error.text());
       case Errc::Busy:
@@ -259,7 +274,7 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
     sql->request.set_render(render());
     sql->routing = api_.routing(call_);
     sql->net_thread = exchange().net_thread;
-    api_.backend_.sql(load_script(std::move(text), std::move(sql)));
+    api_.backend_.sql(load_script(std::move(text), api_.backend_.enforces_foreign_keys(), std::move(sql)));
   }
 
   Api& api_;
@@ -303,6 +318,10 @@ std::shared_ptr<BodySink> Api::replace(Call& call, bool boot) {
            nullptr;
   if (!call.target.parameters.tx.empty())
     return respond_error(*call.exchange, 400, "a load cannot be part of a transaction; remove the tx parameter"),
+           nullptr;
+  if (call.target.parameters.if_data_version && required_version(call.target.parameters) == 0)
+    return respond_error(*call.exchange, 400,
+                         "if_data_version is not valid; use the header X-Rqlite-Data-Version of GET /db/backup"),
            nullptr;
   Result<std::shared_ptr<UploadWriter>> upload = backend_.begin_upload(
       {.encoding = call.target.parameters.encoding, .images_only = boot});

@@ -58,6 +58,8 @@ struct BackupReply {
   std::shared_ptr<ByteSource> source;  // or why not:
   std::optional<Error> failure;        // LeaderNotFound, Unauthorized, BadRequest, Busy ...
   std::string redirect_to;             // asked to redirect, and not the leader
+  // The backup has at least the writes of this version (store/data_version.h). 0: loads cannot be conditional yet.
+  std::uint64_t data_version = 0;
 };
 
 // What a client sent to /db/load or /boot.
@@ -66,6 +68,7 @@ struct Upload {
   std::string sql;      // otherwise
   pb::LoadImage image;  // complete and durable in this node's staging folder
   MemoryBudget::Reservation memory;  // for `sql`
+  std::string warning;               // about `image`
 };
 struct UploadOptions {
   std::string encoding;  // of a text; empty: what its bytes say
@@ -94,6 +97,7 @@ class Backend : public session::Backend {
   virtual bool has_leader() const = 0;
   // Whether all members know pb::Statement::packed_parameters.
   virtual bool supports_packed_parameters() const { return false; }
+  virtual bool enforces_foreign_keys() const { return false; }  // as far as this node has applied the log
   virtual void nodes(const NodesQuery& query, ReplyFn reply) = 0;
   virtual void leader(bool pretty, std::chrono::nanoseconds timeout, ReplyFn reply) = 0;
   virtual void step_down(std::string node_id, bool wait, const Routing& routing, ReplyFn reply) = 0;
@@ -113,7 +117,9 @@ class Backend : public session::Backend {
   virtual Result<> may_boot() const = 0;  // BadRequest "not leader", "not single-node"
   // Replaces the database on all nodes by a staged image, which belongs to the node from now on. `done`: the index of
   // its entry, and who did it (X-RQLITE-SERVED-BY). Errors: LeaderNotFound, NotLeader, Unauthorized, Busy, Timeout ...
-  virtual void load_image(const pb::LoadImage& image, const Routing& routing,
+  // `if_version`: 0, or a BackupReply::data_version. Then also TransactionConflict (the database has changed), and
+  // Unsupported.
+  virtual void load_image(const pb::LoadImage& image, std::uint64_t if_version, const Routing& routing,
                           std::function<void(Result<Index>, std::string served_by)> done) = 0;
   virtual void proof(const ProofQuery& query, const Routing& routing, ReplyFn reply) = 0;
 };

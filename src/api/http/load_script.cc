@@ -1,6 +1,7 @@
 #include "http/load_script.h"
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <set>
 #include <string_view>
@@ -10,6 +11,7 @@
 #include "base/json_reader.h"
 #include "base/letters.h"
 #include "command/render.h"
+#include "session/dump_filter.h"
 #include "session/script.h"
 #include "sql/statement_facts.h"
 #include "sql/tokens.h"
@@ -24,6 +26,30 @@ using sql::Verb;
 
 std::size_t offset_of(std::string_view part, std::string_view sql) {
   return static_cast<std::size_t>(part.data() - sql.data());
+}
+
+// ---- Dumps of other tools
+
+// Returns whether the line numbers still hold.
+Result<bool> adapt_dump(std::string& sql) {
+  session::DumpFilter filter;
+  std::string adapted;
+  std::size_t copied = 0;
+  bool same_lines = true;
+  sql::StatementScanner scanner(sql);
+  for (StatementFacts facts; scanner.next(facts);) {
+    RQ_TRY(const session::DumpFilter::Step step, filter.next(facts));
+    if (step.before.empty() && !step.skip) continue;
+    if (adapted.empty()) adapted.reserve(sql.size() + step.before.size());
+    const std::size_t begin = offset_of(facts.text, sql);
+    adapted.append(sql, copied, begin - copied).append(step.before);
+    if (step.skip) adapted.append(static_cast<std::size_t>(std::ranges::count(facts.text, '\n')), '\n');
+    copied = begin + (step.skip ? facts.text.size() : 0);
+    same_lines = same_lines && step.before.find('\n') == std::string::npos;
+  }
+  RQ_CHECK(filter.finish());
+  if (copied != 0 || !adapted.empty()) sql = std::move(adapted.append(sql, copied));
+  return same_lines;
 }
 
 // ---- Scripts that defer foreign keys
@@ -87,34 +113,108 @@ std::optional<TableDefinition> table_definition(std::string_view statement) {
   return table;
 }
 
-// A CREATE TABLE statement, and the offset in the script to move it to.
+// The table of CREATE UNIQUE INDEX, in lower case. Empty: another statement.
+std::string uniquely_indexed_table(std::string_view statement) {
+  sql::TokenCursor tokens(statement);
+  if (!tokens.take("create") || !tokens.take("unique")) return {};
+  while (!tokens.at_end() && !tokens.take("on")) tokens.advance();
+  return lower_case(tokens.take_name().value_or(""));
+}
+
+// Whether a dump has such statements after its first row. None of them runs the action of a foreign key.
+bool only_adds(const StatementFacts& facts) {
+  sql::TokenCursor tokens(facts.text);
+  if (facts.verb == Verb::Drop) return tokens.take("drop") && !tokens.take("table");
+  if (facts.verb == Verb::Delete)
+    return tokens.take("delete") && tokens.take("from") && tokens.take_name() == "sqlite_sequence";
+  if (facts.verb == Verb::Insert)
+    return tokens.take("insert") && (!tokens.take("or") || tokens.take("ignore")) && tokens.take("into");
+  return facts.verb == Verb::Create || facts.verb == Verb::Analyze || facts.verb == Verb::Pragma;
+}
+
+// Most tools assume SQLite's default, under which foreign keys are not enforced, and write the tables in any order. If
+// the script begins with such a transaction, and a row precedes what its foreign keys need: the offset of the first
+// row.
+std::optional<std::size_t> first_early_row(std::string_view sql) {
+  std::map<std::string, std::vector<std::string>> parents;
+  std::set<std::string> needed;  // by the rows so far
+  std::optional<std::size_t> first_row;
+  bool begun = false, early = false;
+  sql::StatementScanner scanner(sql);
+  for (StatementFacts facts; scanner.next(facts) && facts.verb != Verb::Commit;) {
+    if (assigns(facts, "defer_foreign_keys") || (!begun && assigns(facts, "foreign_keys"))) return std::nullopt;
+    if (!begun && facts.verb != Verb::Pragma && facts.verb != Verb::Begin) return std::nullopt;
+    begun = begun || facts.verb == Verb::Begin;
+    if (const std::string table = session::inserted_table(facts); !table.empty()) {
+      if (!first_row) first_row = offset_of(facts.text, sql);
+      early = early || needed.contains(table);
+      if (const auto node = parents.extract(table)) needed.insert(node.mapped().begin(), node.mapped().end());
+    } else if (std::optional<TableDefinition> definition = table_definition(facts.text)) {
+      early = early || needed.contains(definition->name);
+      parents[definition->name] = std::move(definition->parents);
+    } else {
+      early = early || needed.contains(uniquely_indexed_table(facts.text));
+    }
+    if (first_row && !only_adds(facts)) return std::nullopt;
+  }
+  return early ? first_row : std::nullopt;
+}
+
+// Whether the statement drops an index, view or trigger that the next one creates again, as DB Browser for SQLite does.
+bool is_replaced_next(const StatementFacts& facts, sql::StatementScanner rest) {
+  sql::TokenCursor drop(facts.text);
+  StatementFacts next;
+  if (!drop.take("drop") || drop.take("table") || !rest.next(next)) return false;
+  sql::TokenCursor create(next.text);
+  if (!create.take("create")) return false;
+  create.take("unique");
+  if (!create.take(drop.token())) return false;
+  drop.advance();
+  return drop.take("if") && drop.take("exists") && drop.take_name() == create.take_name();
+}
+
+// A statement, and the offset in the script to move it to.
 struct Move {
   std::string_view statement;
   std::size_t to = 0;
 };
 
-// Deferred or not, SQLite rejects an INSERT whose parent table does not exist, and D1 exports each table with its rows.
-// So such a parent is created before the first INSERT that may need it. Nothing moves across DROP or ALTER, which may
-// be what makes its name available.
+// Deferred or not, SQLite rejects an INSERT whose parent table or its unique index does not exist, and D1 exports each
+// table with its rows. So these are created before the first INSERT that may need them. Nothing moves across ALTER or
+// DROP, which may be what makes its name available.
 std::vector<Move> late_parents(std::string_view sql) {
   std::vector<Move> moves;
   std::set<std::string> referenced;
-  std::set<std::string> needed;  // referenced before an INSERT
+  std::set<std::string> needed;                     // referenced before an INSERT
+  std::map<std::string, std::string_view> unmoved;  // tables that are created after the first INSERT
   constexpr std::size_t kNone = std::string_view::npos;
   std::size_t first_insert = kNone;
+  bool rows_changed = false;  // so they may not have been unique before
+  std::string_view drop;      // the previous statement, if it belongs to this one
   sql::StatementScanner scanner(sql);
   for (StatementFacts facts; scanner.next(facts);) {
+    const std::string_view own_drop = std::exchange(drop, is_replaced_next(facts, scanner) ? facts.text : "");
+    if (!drop.empty()) continue;
+    rows_changed = rows_changed || (first_insert != kNone && !only_adds(facts) && facts.verb != Verb::Drop);
     if (facts.verb == Verb::Drop || facts.verb == Verb::Alter) {
       first_insert = kNone;
+      unmoved.clear();
     } else if (facts.verb == Verb::Insert || facts.verb == Verb::Replace) {
       if (first_insert == kNone) first_insert = offset_of(facts.text, sql);
       needed.merge(referenced);
       referenced.clear();
     } else if (const std::optional<TableDefinition> table = table_definition(facts.text)) {
       if (first_insert != kNone && needed.contains(table->name)) moves.push_back({facts.text, first_insert});
+      if (first_insert != kNone && !needed.contains(table->name)) unmoved.emplace(table->name, facts.text);
       referenced.insert(table->parents.begin(), table->parents.end());
+    } else if (const std::string parent = uniquely_indexed_table(facts.text);
+               first_insert != kNone && !rows_changed && needed.contains(parent)) {
+      if (const auto node = unmoved.extract(parent)) moves.push_back({node.mapped(), first_insert});
+      if (!own_drop.empty()) moves.push_back({own_drop, first_insert});
+      moves.push_back({facts.text, first_insert});
     }
   }
+  std::ranges::sort(moves, {}, [](const Move& move) { return move.statement.data(); });
   return moves;
 }
 
@@ -209,9 +309,14 @@ std::optional<Error> discarded_work(std::string_view sql) {
                           "send the file unchanged, with curl --data-binary instead of -d");
   Rollbacks rollbacks;
   sql::StatementScanner scanner(sql);
-  for (StatementFacts facts; scanner.next(facts);) rollbacks.apply(session::classify(facts));
-  if (rollbacks.culprit().empty()) return std::nullopt;
-  const auto line = 1 + std::ranges::count(sql.substr(0, offset_of(rollbacks.culprit(), sql)), '\n');
+  std::string_view culprit;
+  for (StatementFacts facts; scanner.next(facts);) {
+    rollbacks.apply(session::classify(facts));
+    if (session::ends_failed_dump(sql, facts)) culprit = facts.text;
+  }
+  if (!rollbacks.culprit().empty()) culprit = rollbacks.culprit();
+  if (culprit.empty()) return std::nullopt;
+  const auto line = 1 + std::ranges::count(sql.substr(0, offset_of(culprit, sql)), '\n');
   const bool nothing = rollbacks.keeps_nothing();
   return Error{.code = Errc::Sql,
                .detail = std::string(nothing ? "nothing was loaded" : "only a part of the script was loaded") +
@@ -249,22 +354,41 @@ class DiscardingCall final : public session::SqlCall {
   const Error error_;
 };
 
+// Returns whether the line numbers still hold.
+bool create_parents_first(std::string& sql) {
+  const std::vector<Move> moves = late_parents(sql);
+  if (!moves.empty()) sql = reordered(sql, moves);
+  return moves.empty();
+}
+
 }  // namespace
 
-std::shared_ptr<session::SqlCall> load_script(std::string sql, std::shared_ptr<session::SqlCall> client) {
+std::shared_ptr<session::SqlCall> load_script(std::string sql, bool foreign_keys,
+                                              std::shared_ptr<session::SqlCall> client) {
   std::shared_ptr<session::SqlCall> call = std::move(client);
   call->request.set_kind(pb::Request::EXECUTE);
   call->request.set_load(true);
+  session::replace_shell_command(sql);
+  std::optional<Error> error;
+  bool same_lines = true;
   if (needs_transaction(sql)) {
     call->request.set_transaction(true);
     keep_deferring(sql);
-    if (const std::vector<Move> moves = late_parents(sql); !moves.empty()) {
-      sql = reordered(sql, moves);
-      call->request.set_render(call->request.render() & ~command::kExact);  // line numbers would be wrong
+    same_lines = create_parents_first(sql);
+  } else {
+    error = discarded_work(sql);
+    if (const std::optional<std::size_t> row = foreign_keys ? first_early_row(sql) : std::nullopt) {
+      sql.insert(*row, "PRAGMA defer_foreign_keys=ON;");
+      same_lines = create_parents_first(sql);
     }
-  } else if (std::optional<Error> error = discarded_work(sql)) {
-    call = std::make_shared<DiscardingCall>(std::move(call), *std::move(error));
   }
+  const Result<bool> adapted = adapt_dump(sql);
+  if (!adapted) {
+    error = adapted.error();
+    sql = ";";
+  }
+  if (!same_lines || !adapted.value_or(true)) call->request.set_render(call->request.render() & ~command::kExact);
+  if (error) call = std::make_shared<DiscardingCall>(std::move(call), *std::move(error));
   if (!sql.empty()) call->request.add_statements()->set_sql(std::move(sql));
   return call;
 }

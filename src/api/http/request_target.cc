@@ -120,6 +120,7 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   if (const std::string* term = find(pairs, "transaction_term")) out.transaction_term = *term;
   if (const std::string* number = find(pairs, "request_number")) out.request_number = *number;
   if (const std::string* generation = find(pairs, "read_committed")) out.read_committed = *generation;
+  if (const std::string* version = find(pairs, "if_data_version")) out.if_data_version = *version;
   out.lock = flag("lock");
   out.close = flag("close");
   out.brief = flag("brief");

@@ -76,7 +76,7 @@ class FakeBackend final : public Backend {
     return std::make_shared<Writer>(*this);
   }
   Result<> may_boot() const override { return boot; }
-  void load_image(const pb::LoadImage& image, const Routing&,
+  void load_image(const pb::LoadImage& image, std::uint64_t, const Routing&,
                   std::function<void(Result<Index>, std::string)> done) override {
     ++loads;
     staged = image.name();

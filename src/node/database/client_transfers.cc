@@ -5,7 +5,9 @@
 #include "backup/upload.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "executor/settings.h"
 #include "replica/holds.h"
+#include "store/data_version.h"
 #include "transaction/transactions.h"
 
 namespace rq::database {
@@ -63,6 +65,7 @@ class ClientTransfers::Writer final : public http::UploadWriter {
       if (!received) return done(fail(received.error()));
       http::Upload upload{.is_image = received->is_image, .sql = std::move(received->sql)};
       upload.memory = std::move(received->memory);
+      upload.warning = std::move(received->warning);
       upload.image.set_name(received->name);
       upload.image.set_size(received->bytes);
       upload.image.set_digest(received->digest);
@@ -138,6 +141,9 @@ void ClientTransfers::backup(const http::BackupQuery& query, Opened done) {
     backup::Database database{
         .path = store_.database_path(), .staging_dir = staging_dir_, .disk = &disk_, .clock = &clock_};
     Result<std::unique_ptr<backup::Source>> source = fail(Errc::NotOpen);
+    // Before the snapshot, so that a write in between fails the condition instead of being lost.
+    const bool conditional = store_.has_feature_version(executor::kConditionalLoads);
+    const std::uint64_t version = conditional ? store::data_version(store_.apply_status()) : 0;
     store_.with_database([&] {
       database.extensions = store_.extensions();
       source = backup::open_source(database, query);
@@ -148,7 +154,7 @@ void ClientTransfers::backup(const http::BackupQuery& query, Opened done) {
       const std::lock_guard lock(mutex_);
       last_backup_ = clock_.wall();
     }
-    done(std::make_shared<Placed>(backup::stream(*std::move(source), workers_), held));
+    done(Backup{std::make_shared<Placed>(backup::stream(*std::move(source), workers_), held), version});
   };
   wal_limit.admit(transaction::WalLimit::Reader::Other, [this, open, done] {
     if (!workers_.post(open)) done(fail(Errc::NotOpen));
@@ -214,11 +220,12 @@ void ClientTransfers::open_session(const pb::BackupOpenRequest& message, cluster
                           .vacuum = message.vacuum(),
                           .compress = message.compress()};
   query.tables.assign(message.tables().begin(), message.tables().end());
-  backup(query, [this, responder = std::move(responder)](Result<std::shared_ptr<ByteSource>> source) {
-    if (!source) return responder->reply(fail(source.error()));
+  backup(query, [this, responder = std::move(responder)](Result<Backup> opened) {
+    if (!opened) return responder->reply(fail(opened.error()));
     pb::BackupOpenResponse answer;
     answer.set_id(rng_.next());
-    sessions_.open(answer.id(), *std::move(source));
+    answer.set_data_version(opened->data_version);
+    sessions_.open(answer.id(), std::move(opened->source));
     responder->reply(answer.SerializeAsString());
   });
 }
@@ -282,7 +289,9 @@ void open_remote_backup(transport::Transport& transport, const Clock& clock, con
                    pb::BackupOpenResponse answer;
                    if (!response) return done(fail(response.error()));
                    if (!answer.ParseFromString(*response)) return done(fail(Errc::Corrupt, "malformed RPC response"));
-                   done(std::make_shared<RemoteBackup>(transport, clock, addr, answer.id(), timeout));
+                   done(ClientTransfers::Backup{
+                       std::make_shared<RemoteBackup>(transport, clock, addr, answer.id(), timeout),
+                       answer.data_version()});
                  });
 }
 

@@ -38,7 +38,11 @@ class ClientTransfers {
   ~ClientTransfers();
   void stop();
 
-  using Opened = std::function<void(Result<std::shared_ptr<ByteSource>>)>;
+  struct Backup {  // as in http::BackupReply
+    std::shared_ptr<ByteSource> source;
+    std::uint64_t data_version = 0;
+  };
+  using Opened = std::function<void(Result<Backup>)>;
   void backup(const http::BackupQuery& query, Opened done);
   Result<std::shared_ptr<http::UploadWriter>> begin_upload(const http::UploadOptions& options);
 

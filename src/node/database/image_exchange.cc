@@ -7,6 +7,7 @@
 #include "cluster/peer_call.h"
 #include "database/client_transfers.h"
 #include "replica/snapshot_data.h"
+#include "store/data_version.h"
 
 namespace rq::database {
 namespace {
@@ -39,6 +40,7 @@ bool majority(const std::vector<RaftId>& voters, const std::map<RaftId, Result<>
 // A load on its way to the members.
 struct ImageExchange::Spread {
   pb::LoadImage image;
+  std::uint64_t if_version = 0;
   std::string source_addr;
   SteadyTime deadline, begun;
   std::mutex mutex;  // guards the rest
@@ -342,12 +344,17 @@ void ImageExchange::collect_over() {
 
 // ---- loads, at the leader
 
-void ImageExchange::load(const pb::LoadImage& image, const std::string& source_addr, RaftId source, SteadyTime deadline,
-                         Loaded done) {
+void ImageExchange::load(const pb::LoadImage& image, std::uint64_t if_version, const std::string& source_addr,
+                         RaftId source, SteadyTime deadline, Loaded done) {
   if (const Result<> fits = store_.check_quota(image.size()); !fits) return done(fail(without_effect(fits.error())));
+  // The store decides. This only saves copying a file that it would refuse.
+  if (if_version != 0 && store_.may_serve_weak())
+    if (const Result<> same = store::require_data_version(store_.apply_status(), if_version); !same)
+      return done(fail(same.error()));
   const RaftId here = view_.self().raft_id;
   auto spread = std::make_shared<Spread>();
   spread->image = image;
+  spread->if_version = if_version;
   spread->source_addr = source_addr;
   spread->deadline = deadline;
   spread->begun = clock_.now();
@@ -420,7 +427,7 @@ void ImageExchange::spread_one(const std::shared_ptr<Spread>& spread, RaftId mem
   if (why.code != Errc::Internal || !why.detail.empty())
     log::warn("store",
               "some nodes did not receive the database file to load and will fetch a snapshot instead: " + why.text());
-  store_.load_image(spread->image, std::move(done));
+  store_.load_image(spread->image, spread->if_version, std::move(done));
 }
 
 // ---- left over

@@ -49,9 +49,9 @@ class ImageExchange : public std::enable_shared_from_this<ImageExchange> {
   void state_wanted();                     // Replica::Events: repeated while it lasts
 
   using Loaded = std::function<void(Result<Index>)>;
-  // Here leads: spreads the image that lies staged at the member `source`, then proposes it.
-  void load(const pb::LoadImage& image, const std::string& source_addr, RaftId source, SteadyTime deadline,
-            Loaded done);
+  // Here leads: spreads the image that lies staged at the member `source`, then calls Store::load_image().
+  void load(const pb::LoadImage& image, std::uint64_t if_version, const std::string& source_addr, RaftId source,
+            SteadyTime deadline, Loaded done);
   void tidy();  // now and then: removes what nobody needs from the staging folder
 
   struct Progress {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "cluster/peer_call.h"
+#include "executor/settings.h"
 
 namespace rq::database {
 namespace {
@@ -47,9 +48,9 @@ void LeaderTransfers::backup(const http::BackupQuery& query, const session::Rout
       return done(
           {.failure = Error{Errc::Busy,
                             "this node is quarantined; use another node, or retry after it has resynchronized"}});
-    return transfers_.backup(query, [done = std::move(done)](Result<std::shared_ptr<ByteSource>> source) {
-      if (source) return done({.source = *std::move(source)});
-      done({.failure = source.error()});
+    return transfers_.backup(query, [done = std::move(done)](Result<ClientTransfers::Backup> opened) {
+      if (opened) return done({.source = std::move(opened->source), .data_version = opened->data_version});
+      done({.failure = opened.error()});
     });
   }
   if (!leader) return done({.failure = Error{Errc::LeaderNotFound, {}}});
@@ -58,16 +59,18 @@ void LeaderTransfers::backup(const http::BackupQuery& query, const session::Rout
   pb::BackupOpenRequest message = backup_message(query);
   cluster::fill(*message.mutable_credentials(), routing.credentials);
   open_remote_backup(transport_, clock_, leader->member.raft_addr, message, routing.timeout,
-                     [done = std::move(done)](Result<std::shared_ptr<ByteSource>> source) {
-                       if (source) return done({.source = *std::move(source)});
-                       Error error = source.error();
+                     [done = std::move(done)](Result<ClientTransfers::Backup> opened) {
+                       if (opened)
+                         return done({.source = std::move(opened->source), .data_version = opened->data_version});
+                       Error error = opened.error();
                        if (error.code == Errc::NotLeader) error = {Errc::LeaderNotFound, {}};
                        if (error.code == Errc::Unauthorized) error.detail = "remote backup not authorized";
                        done({.failure = std::move(error)});
                      });
 }
 
-void LeaderTransfers::load(const pb::LoadImage& image, const session::Routing& routing, Loaded loaded) {
+void LeaderTransfers::load(const pb::LoadImage& image, std::uint64_t if_version, const session::Routing& routing,
+                           Loaded loaded) {
   const Loaded done = [this, name = image.name(), loaded = std::move(loaded)](const Result<Index>& result,
                                                                               std::string served_by) {
     if (result) metrics_.counter("store", "num_loads").add();
@@ -79,12 +82,16 @@ void LeaderTransfers::load(const pb::LoadImage& image, const session::Routing& r
   const std::optional<cluster::View::Leader> leader = view_.leader();
   if (!leader) return done(fail_without_effect(Errc::LeaderNotFound), {});
   if (leader->self) {
-    return images_.load(image, self.raft_addr, self.raft_id, deadline,
+    return images_.load(image, if_version, self.raft_addr, self.raft_id, deadline,
                         [done, api = self.api_addr](const Result<Index>& result) { done(result, api); });
   }
+  if (if_version != 0 && !store_.has_feature_version(executor::kConditionalLoads))
+    return done(fail_without_effect(Errc::Unsupported, "the leader may ignore the load's condition; upgrade all nodes"),
+                {});
   metrics_.counter("proxy", "remote_loads").add();
   pb::LoadRequest message;
   *message.mutable_image() = image;
+  message.set_if_version(if_version);
   message.set_source_addr(self.raft_addr);
   message.set_source(self.raft_id.value);
   cluster::fill(*message.mutable_credentials(), routing.credentials);
@@ -101,8 +108,8 @@ void LeaderTransfers::load(const pb::LoadImage& image, const session::Routing& r
 void LeaderTransfers::serve_load(const pb::LoadRequest& message, cluster::PeerDoor::Responder responder) {
   if (!is_staged_name(message.image().name())) return responder->reply(fail(Errc::BadRequest, "malformed RPC request"));
   if (const Result<> leads = check_leads(); !leads) return responder->reply(fail(leads.error()));
-  images_.load(message.image(), message.source_addr(), RaftId{message.source()}, clock_.now() + kLoadTime,
-               [responder = std::move(responder)](const Result<Index>& result) {
+  images_.load(message.image(), message.if_version(), message.source_addr(), RaftId{message.source()},
+               clock_.now() + kLoadTime, [responder = std::move(responder)](const Result<Index>& result) {
                  if (!result) return responder->reply(fail(result.error()));
                  pb::LoadResponse answer;
                  answer.set_raft_index(result->value);

@@ -24,7 +24,7 @@ class LeaderTransfers {
   void backup(const http::BackupQuery& query, const session::Routing& routing,
               std::function<void(http::BackupReply&&)> done);
   using Loaded = std::function<void(Result<Index> result, std::string served_by)>;
-  void load(const pb::LoadImage& image, const session::Routing& routing, Loaded loaded);
+  void load(const pb::LoadImage& image, std::uint64_t if_version, const session::Routing& routing, Loaded loaded);
 
  private:
   void serve_load(const pb::LoadRequest& message, cluster::PeerDoor::Responder responder);

@@ -144,6 +144,11 @@ bool Node::supports_packed_parameters() const {
   return store != nullptr && store->supports_packed_parameters();
 }
 
+bool Node::enforces_foreign_keys() const {
+  const store::Store* const store = store_if_open();
+  return store != nullptr && store->foreign_keys();
+}
+
 bool Node::on_net_thread(unsigned thread, std::function<void()> work) const {
   if (net_poster_) net_poster_(thread, std::move(work));
   return net_poster_ != nullptr;
@@ -442,14 +447,14 @@ void Node::attach(replica::Attachments next, replica::ConfDone done) {
   store->replica().attach(std::move(next), clock_.now() + cluster::kMembershipTimeout, std::move(done));
 }
 
-void Node::load_image(const pb::LoadImage& image, const session::Routing& routing,
+void Node::load_image(const pb::LoadImage& image, std::uint64_t if_version, const session::Routing& routing,
                       std::function<void(Result<Index> result, std::string served_by)> done) {
   Parts* const parts = parts_if_open();
   if (parts == nullptr) return done(fail_without_effect(Errc::NotOpen), {});
   pb::LoadImage with_author = image;
   if (auth::Authority* const users = door_.authority())
     set_author(with_author, admitted_caller(*users, routing.credentials.username, routing.credentials.password));
-  parts->leader_transfers.load(with_author, routing, std::move(done));
+  parts->leader_transfers.load(with_author, if_version, routing, std::move(done));
 }
 
 void Node::proof(const http::ProofQuery& query, const session::Routing& routing, http::ReplyFn reply) {

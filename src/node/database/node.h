@@ -129,6 +129,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   void sql(std::shared_ptr<session::SqlCall> call) override;
   bool supports_sessions() const override;
   bool supports_packed_parameters() const override;
+  bool enforces_foreign_keys() const override;
   bool has_leader() const override;
   void nodes(const http::NodesQuery& query, http::ReplyFn reply) override;
   void leader(bool pretty, std::chrono::nanoseconds timeout, http::ReplyFn reply) override;
@@ -142,7 +143,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   Result<std::string> leader_url() const override;
   Result<std::shared_ptr<http::UploadWriter>> begin_upload(const http::UploadOptions& options) override;
   Result<> may_boot() const override;
-  void load_image(const pb::LoadImage& image, const session::Routing& routing,
+  void load_image(const pb::LoadImage& image, std::uint64_t if_version, const session::Routing& routing,
                   std::function<void(Result<Index> result, std::string served_by)> done) override;
   void proof(const http::ProofQuery& query, const session::Routing& routing, http::ReplyFn reply) override;
 

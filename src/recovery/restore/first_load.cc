@@ -4,6 +4,7 @@
 
 #include "base/await.h"
 #include "database/attached_catalog.h"
+#include "store/data_version.h"
 
 namespace rq::restore {
 namespace {
@@ -17,7 +18,8 @@ bool may_have_own_databases(const replica::MembershipRecord& record) {
 }  // namespace
 
 Result<Index> load_file(database::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
-                        const session::Credentials& author, const std::atomic<bool>& stopping) {
+                        std::uint64_t if_version, const session::Credentials& author,
+                        const std::atomic<bool>& stopping) {
   const std::string staged = store.staging_dir() + "/" + image.name();
   Result<> ready = store.disk().link(path, staged);
   if (!ready) ready = store.disk().rename(path, staged);
@@ -26,7 +28,8 @@ Result<Index> load_file(database::Node& node, store::Store& store, const std::st
   session::Routing routing;
   routing.credentials = author;
   return await<Index>(stopping, [&](const auto& done) {
-    node.load_image(image, routing, [done](Result<Index> result, const std::string&) { done(std::move(result)); });
+    node.load_image(image, if_version, routing,
+                    [done](Result<Index> result, const std::string&) { done(std::move(result)); });
   });
 }
 
@@ -64,9 +67,11 @@ std::optional<Result<Index>> FirstLoad::load(const std::string& path, const pb::
   Result<Index> result;
   for (const std::string& pragma : pragmas)
     if (result) result = await<Index>(stopping_, [&](const auto& done) { store_.propose_setting(pragma, done); });
-  if (result) result = load_file(node_, store_, path, image, {}, stopping_);
+  // The leader may be another node by now, which has no hold and accepts writes.
+  if (result) result = load_file(node_, store_, path, image, store::kUntouchedVersion, {}, stopping_);
   const Errc code = result ? Errc::Internal : result.error().code;
-  if (code == Errc::NotLeader || code == Errc::LeaderNotFound || code == Errc::LeadershipLost || code == Errc::Canceled)
+  if (code == Errc::NotLeader || code == Errc::LeaderNotFound || code == Errc::LeadershipLost ||
+      code == Errc::Canceled || code == Errc::TransactionConflict || code == Errc::Unsupported)
     return std::nullopt;
   return result;
 }

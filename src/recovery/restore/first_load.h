@@ -19,9 +19,10 @@
 namespace rq::restore {
 
 // Replaces the database on all nodes by the file at `path`, which is synced and in the data directory.
-// Errors: those of a write; Errc::Canceled.
+// `if_version` and the errors are those of http::Backend::load_image(); also Errc::Canceled.
 Result<Index> load_file(database::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
-                        const session::Credentials& author, const std::atomic<bool>& stopping);
+                        std::uint64_t if_version, const session::Credentials& author,
+                        const std::atomic<bool>& stopping);
 
 // Whether a client has created one. The cluster is then not new, even if `main` was never written.
 bool has_own_databases(const catalog::Catalog& catalog);
@@ -36,7 +37,7 @@ class FirstLoad {
   bool has_data();
   enum class Turn : std::uint8_t { Leader, HasData, Stopping };
   Turn await_turn();  // Leader: of a cluster whose database is untouched
-  // Nothing: this node is stopping or no longer the leader, so another may have to do it.
+  // Nothing: this node is stopping or no longer the leader, or the database has been written meanwhile.
   std::optional<Result<Index>> load(const std::string& path, const pb::LoadImage& image,
                                     const std::vector<std::string>& pragmas);
 

@@ -240,7 +240,7 @@ pb::HistoryResponse HistoryService::replace_database(const Target& target, const
     if (!synced) return refuse_without_undo(synced.error());
   }
   const session::Credentials author{request.credentials().username(), request.credentials().password()};
-  const Result<Index> loaded = load_file(node_, store_, restored->path, restored->image, author, stopping_);
+  const Result<Index> loaded = load_file(node_, store_, restored->path, restored->image, 0, author, stopping_);
   if (!loaded) {
     const Error& error = loaded.error();
     log::warn("history", "the load of a restore failed: " + error.text());

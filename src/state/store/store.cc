@@ -17,9 +17,11 @@
 #include "sql/soundness.h"
 #include "sql/statement_facts.h"
 #include "store/disk_watch.h"
+#include "store/data_version.h"
 #include "store/proposal_bytes.h"
 #include "store/quarantine.h"
 #include "store/recover.h"
+#include "transaction/exclusive.h"
 #include "transaction/transactions.h"
 #include "wal/log.h"
 #include "store/audit.h"
@@ -360,6 +362,7 @@ void Store::stop() {
   if (keeper_) keeper_->stop();
   if (integrity_) integrity_->stop();
   if (replica_) replica_->stop();
+  gate_.end_all({Errc::NotOpen, {}});  // a conditional load may have arrived after interrupt()
   if (load_trial_) load_trial_->stop();  // whatever it waits for was refused
   connections_->stop();
   if (!executor_) return;
@@ -435,17 +438,18 @@ Result<std::string> Store::find_damage(SteadyTime deadline) const {
   return std::move(seen.damage);
 }
 
-void Store::load_image(const pb::LoadImage& image, std::function<void(Result<Index>)> done) {
+void Store::load_image(const pb::LoadImage& image, std::uint64_t if_version, std::function<void(Result<Index>)> done) {
   // Another may have led and written since the backup was chosen.
   if (held_ && !(replica_->may_serve_weak() && is_untouched())) return done(fail_without_effect(Errc::NotLeader));
   if (!replica_->is_leader()) return done(fail(no_leader_here()));
   if (read_only_ && !held_) return done(fail_without_effect(Errc::Sql, kReadOnly));
-  if (options_.main == nullptr || replica_->may_serve_weak()) return propose_load(image, std::move(done));
-  // A new leader may not have applied the newest quota yet.
+  if ((options_.main == nullptr && if_version == 0) || replica_->may_serve_weak())
+    return propose_load(image, if_version, std::move(done));
+  // A new leader may not have applied the newest quota or write yet.
   replica_->read_index(
-      [this, image, done = std::move(done)](const Result<Index>& index) {
+      [this, image, if_version, done = std::move(done)](const Result<Index>& index) {
         if (index)
-          propose_load(image, done);
+          propose_load(image, if_version, done);
         else
           done(fail_without_effect(Errc::NotLeader));
       },
@@ -453,7 +457,8 @@ void Store::load_image(const pb::LoadImage& image, std::function<void(Result<Ind
 }
 
 // A quota that is lowered after this check counts as lowered after the load.
-void Store::propose_load(const pb::LoadImage& image, std::function<void(Result<Index>)> done) {
+void Store::propose_load(const pb::LoadImage& image, std::uint64_t if_version,
+                         std::function<void(Result<Index>)> done) {
   if (const Result<> fits = check_quota(image.size()); !fits) return done(fail(without_effect(fits.error())));
   pb::Proposal proposal;
   *proposal.mutable_load_image() = image;
@@ -463,7 +468,21 @@ void Store::propose_load(const pb::LoadImage& image, std::function<void(Result<I
     else
       done(index);
   };
-  propose_anything(proposal, std::make_shared<LoadWaiter>(loaded));
+  const auto waiter = std::make_shared<LoadWaiter>(loaded);
+  if (if_version == 0) return propose_anything(proposal, waiter);
+  // The entries of earlier terms are applied, and so are the writes of this one. The entry is bound to the term, so no
+  // other leader can put a write before it.
+  transaction::enter_exclusively(
+      gate_, [this, bytes = proposal.SerializeAsString(), if_version, waiter](Result<transaction::Gate::Pass> pass) {
+        const Term term = leader_term();
+        if (!pass || !term || applied_term() != term) return waiter->failed(without_effect(Errc::NotLeader, {}));
+        if (const Result<> same = require_data_version(apply_status(), if_version); !same)
+          return waiter->failed(same.error());
+        replica_->propose({.bytes = bytes,
+                           .alone = true,
+                           .waiter = std::make_shared<PassingWaiter>(*std::move(pass), waiter),
+                           .term = term});
+      });
 }
 
 // Whoever made the image computed logarithms and the like by its own C library: with another last bit SQLite would find

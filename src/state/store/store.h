@@ -273,8 +273,9 @@ class Store {
   Keeper& keeper() { return *keeper_; }
   Keeper::Facts keeper_facts() const { return keeper_->facts(); }
   // Replaces the database, on all members, by an image that lies complete and durable in the staging folder of a
-  // majority. Only the leader does it; errors as of a write, and of check_quota().
-  void load_image(const pb::LoadImage& image, std::function<void(Result<Index>)> done);
+  // majority. Only the leader does it; errors as of a write, and of check_quota(). Unless `if_version` is 0, the entry
+  // directly follows a state with that data version (store/data_version.h), or the load fails.
+  void load_image(const pb::LoadImage& image, std::uint64_t if_version, std::function<void(Result<Index>)> done);
   // Runs `open`, which opens connections of its own to the database, while the file is not being exchanged.
   void with_database(const std::function<void()>& open) const { connections_->with_database(open); }
   // What SQLite's own check of the present state finds (sql/soundness.h); empty: nothing. Blocks. Errc::Timeout: it is
@@ -346,7 +347,7 @@ class Store {
   void answer_read(SqlJob& job, command::Outcome&& outcome, Term term);
   void not_opened(SqlJob& job, const Error& error);
   bool is_stale(const SqlJob& job) const;
-  void propose_load(const pb::LoadImage& image, std::function<void(Result<Index>)> done);
+  void propose_load(const pb::LoadImage& image, std::uint64_t if_version, std::function<void(Result<Index>)> done);
   void rebuild_indexes(Index loaded, std::function<void(Result<Index>)> done);
   void strong_reads(Index index, std::span<executor::StrongRead> reads);
   Error no_leader_here() const;

@@ -11,6 +11,8 @@
 #include <thread>
 #include <vector>
 
+#include "transaction/exclusive.h"
+
 namespace rq::transaction {
 namespace {
 
@@ -95,6 +97,28 @@ TEST_F(GateTest, WritesAreOnlyCountedWhileNobodyHasTheTurn) {
   EXPECT_FALSE(gate_.enter());
   transaction.turn->end();
   EXPECT_TRUE(gate_.enter());
+}
+
+TEST_F(GateTest, AnExclusiveEntryFollowsEarlierWritesAndPrecedesLaterOnes) {
+  std::optional<Gate::Pass> counted = gate_.enter();
+  write("named", writes("a"));
+  enter_exclusively(gate_, [this](const Result<Gate::Pass>& pass) {
+    write("meanwhile", writes("c"));
+    order_ += pass ? "exclusive " : "failed ";
+  });
+  write("later", writes("b"));
+  pass_time(seconds(100));
+  passes_.erase("named");
+  EXPECT_EQ(order_, "named ");
+  counted.reset();
+  EXPECT_EQ(order_, "named exclusive later meanwhile ");
+
+  std::optional<Error> error;
+  enter_exclusively(gate_, [&error](const Result<Gate::Pass>& pass) { error = pass.error(); });
+  gate_.end_all({Errc::NotLeader, {}});
+  ASSERT_TRUE(error);
+  EXPECT_EQ(error->effect, WriteEffect::None);
+  EXPECT_FALSE(gate_.stats().taken);
 }
 
 TEST_F(GateTest, OnlyTheIdleTimeOfTheHolderCounts) {
