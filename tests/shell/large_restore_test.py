@@ -7,7 +7,10 @@ import contextlib
 import gzip
 import os
 import random
+import socket
 import sqlite3
+import threading
+import types
 
 from fake_server import FakeServer
 from outcomes_test import run
@@ -93,11 +96,50 @@ def test_the_actions_of_foreign_keys_run_but_a_drop_loses_no_child_rows():
         assert node.rows("SELECT k FROM c") == [[2]]
 
 
-def test_a_write_during_the_conversion_cancels_it():
+@contextlib.contextmanager
+def intercepting(node, marker, action):
+    """A node's stand-in for shell(), which calls `action` before it passes on the request that contains `marker`."""
+
+    def copy(source, target):
+        with contextlib.suppress(OSError):
+            while data := source.recv(1 << 16):
+                if marker in data[:200]:
+                    action()
+                target.sendall(data)
+            target.shutdown(socket.SHUT_WR)
+
+    def accept():
+        with contextlib.suppress(OSError):
+            while True:
+                pair = listener.accept()[0], socket.create_connection((node.host, node.http))
+                for ends in (pair, pair[::-1]):
+                    threading.Thread(target=copy, args=ends, daemon=True).start()
+
+    with socket.create_server((node.host, 0)) as listener:
+        threading.Thread(target=accept, daemon=True).start()
+        yield types.SimpleNamespace(http=listener.getsockname()[1], dir=node.dir)
+
+
+def test_a_write_before_the_upload_is_kept():
+    with harness.Cluster(2) as cluster:
+        node = cluster.start().followers()[0]
+        node.execute("CREATE TABLE a(x)")
+        with intercepting(node, b"POST /db/load", lambda: node.execute("INSERT INTO a VALUES(1)")) as proxy:
+            code, _, err = restore(proxy, "CREATE TABLE b(x)")
+        assert code == 1 and "another client" in err and "Nothing was restored" in err, err
+        with intercepting(node, b"GET /db/backup", lambda: node.execute("INSERT INTO a VALUES(2)")) as proxy:
+            assert restore(proxy, "CREATE TABLE b(x)") == RESTORED
+        assert node.rows("SELECT x FROM a") == [[1], [2]]
+
+
+def test_without_conditional_loads_the_shell_checks_and_warns():
+    """The proxy removes the headers of responses, so the cluster looks like that of an earlier release."""
+    writes = ["INSERT INTO a VALUES(1)"]
+
     def relay(handler, request):
         response = forward(node, request)
-        if request.path.startswith("/db/backup"):
-            node.execute("INSERT INTO a VALUES(1)")
+        if request.path.startswith("/db/backup") and writes:
+            node.execute(writes.pop())
         handler.give(*response)
 
     routes = dict.fromkeys(("/status", "/db/query", "/db/backup"), relay)
@@ -106,6 +148,8 @@ def test_a_write_during_the_conversion_cancels_it():
         node.execute("CREATE TABLE a(x)")
         code, said = run(proxy, cluster.base, each(".restore --offline " + write(node, "b.sql", "CREATE TABLE b(x)")))
         assert code == 1 and "another client" in said and not proxy.paths("POST"), said
+        code, said = run(proxy, cluster.base, each(f".restore --offline {cluster.base}/b.sql"))
+        assert code == 0 and "will be lost" in said and proxy.paths("POST") == ["/db/load"], said
 
 
 if __name__ == "__main__":

@@ -44,7 +44,7 @@ void Session::back_up_all(const std::string& directory) {
   if (written) written = (*options)->finish();
   if (!written) return error(written.error());
   for_all_databases(*list, "backed up", [&](const std::string& name) {
-    return download("db/backup", directory + "/" + name + ".sqlite", "backup of " + name);
+    return download_backup(directory + "/" + name + ".sqlite", "backup of " + name);
   });
 }
 

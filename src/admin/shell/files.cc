@@ -94,7 +94,13 @@ Result<std::unique_ptr<FileSource>> FileSource::open(const std::string& path) {
     ::close(fd);
     return fail(Errc::Io, "read " + path + ": is not a regular file");
   }
-  return std::unique_ptr<FileSource>(new FileSource(fd, static_cast<std::uint64_t>(info.st_size)));
+  return std::unique_ptr<FileSource>(new FileSource(fd, static_cast<std::uint64_t>(info.st_size), info.st_mtim));
+}
+
+bool FileSource::has_changed() const {
+  struct stat info {};
+  return ::fstat(fd_, &info) != 0 || static_cast<std::uint64_t>(info.st_size) != file_size_ ||
+         info.st_mtim.tv_sec != modified_.tv_sec || info.st_mtim.tv_nsec != modified_.tv_nsec;
 }
 
 FileSource::~FileSource() { ::close(fd_); }
@@ -117,6 +123,8 @@ Result<std::size_t> FileSource::read(char* into, std::size_t size) {
     const ssize_t got = ::pread(fd_, into, std::min<std::size_t>(size, file_size_ - at_), static_cast<off_t>(at_));
     if (got < 0) return fail(file_error("read", "file", errno));
     given = static_cast<std::size_t>(got);
+    if (at_ + given == file_size_ && has_changed())
+      return fail(Errc::Io, "the file changed while it was being sent; stop the program that writes it, and retry");
   } else {
     const std::size_t from = static_cast<std::size_t>(at_ - file_size_);
     given = std::min(size, suffix_.size() - from);

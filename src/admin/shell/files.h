@@ -5,6 +5,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <ctime>
 #include <string>
 #include <string_view>
 
@@ -42,7 +43,8 @@ class Progress {
   std::chrono::steady_clock::time_point last_ = begin_;
 };
 
-// A file as the body of a request, with a few bytes put behind it.
+// A file as the body of a request, with a few bytes put behind it. If the file changes meanwhile, the read of its last
+// bytes fails, so that no server gets a complete request.
 class FileSource final : public web::BodySource {
  public:
   static Result<std::unique_ptr<FileSource>> open(const std::string& path);
@@ -56,9 +58,11 @@ class FileSource final : public web::BodySource {
   Result<std::size_t> read(char* into, std::size_t size) override;
 
  private:
-  FileSource(int fd, std::uint64_t size) : fd_(fd), file_size_(size) {}
+  FileSource(int fd, std::uint64_t size, std::timespec modified) : fd_(fd), file_size_(size), modified_(modified) {}
+  bool has_changed() const;
   const int fd_;
   const std::uint64_t file_size_;
+  const std::timespec modified_;
   std::uint64_t at_ = 0;
   std::string suffix_;
   Progress* progress_ = nullptr;

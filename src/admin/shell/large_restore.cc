@@ -1,47 +1,14 @@
 // .restore of a dump that is too large for one request (docs/backup.md#restore-a-large-dump): the shell runs it on a
-// copy of the database, and loads the result as a database file. That discards any write since the copy was taken, so
-// the database must be empty, or the user must state that its writers are stopped.
-#include <unistd.h>
-
-#include <cerrno>
-#include <cstdlib>
-#include <filesystem>
-#include <system_error>
+// copy of the database, and loads the result as a database file. The leader refuses that load if the database has
+// changed since the copy was taken. Before feature version 17 only the shell can check that, before its upload.
 #include <utility>
 
 #include "shell/local_load.h"
+#include "shell/scratch_directory.h"
 #include "shell/session.h"
 
 namespace rq::shell {
 namespace {
-
-// A private directory that is removed with its contents.
-class ScratchDirectory {
- public:
-  ScratchDirectory() = default;
-  ~ScratchDirectory() { remove(); }
-  ScratchDirectory(const ScratchDirectory&) = delete;
-  ScratchDirectory& operator=(const ScratchDirectory&) = delete;
-
-  Result<std::string> create() {
-    std::error_code error;
-    std::filesystem::path parent = std::filesystem::temp_directory_path(error);
-    if (error) return fail(Errc::Io, "cannot use the temporary directory: " + error.message() + "; set TMPDIR");
-    // /tmp is often in memory.
-    if (parent == "/tmp" && ::access("/var/tmp", W_OK) == 0) parent = "/var/tmp";
-    std::string path = parent / "rqlite-restore-XXXXXX";
-    if (::mkdtemp(path.data()) == nullptr) return fail(Errc::Io, open_problem(parent, errno) + "; set TMPDIR");
-    path_ = path;
-    return path;
-  }
-  void remove() {
-    std::error_code ignored;
-    if (!path_.empty()) std::filesystem::remove_all(std::exchange(path_, {}), ignored);
-  }
-
- private:
-  std::string path_;
-};
 
 struct RestoreTarget {
   bool empty = false;
@@ -52,6 +19,12 @@ struct RestoreTarget {
 
 constexpr std::string_view kRestoreTargetQuery =
     "SELECT (SELECT count(*) FROM sqlite_schema WHERE name NOT GLOB 'sqlite_*'), foreign_keys FROM pragma_foreign_keys";
+
+constexpr const char* kChangedMeanwhile =
+    "another client has changed the database meanwhile; stop all writers and retry";
+constexpr std::string_view kUnconditionalLoad =
+    "this cluster cannot refuse the load after a concurrent write, so a write during the upload will be lost. Keep all "
+    "writers stopped, or upgrade all nodes";
 
 }  // namespace
 
@@ -77,23 +50,24 @@ void Session::restore_through_file(const std::string& path, const std::string& e
   if (!before->empty && !offline)
     return refuse({Errc::TooLarge,
                    "the dump is too large for one request, and the database is not empty. Use an empty "
-                   "database, or stop all writers and add --offline, which keeps the existing data but "
-                   "can discard concurrent writes"});
+                   "database, or stop all writers and add --offline, which keeps the existing data"});
 
-  std::optional<InterruptScope> until_removed;
-  if (!ignores_interrupts()) until_removed.emplace();
   ScratchDirectory scratch;
   const Result<std::string> directory = scratch.create();
   if (!directory) return refuse(directory.error());
   const std::string copy = *directory + "/copy.sqlite";
-  if (!download("db/backup?fmt=delete", copy, "download")) return;
+  const std::optional<web::Response> backup = download("db/backup?fmt=delete", copy, "download");
+  if (!backup) return;
+  const std::string version(backup->header("X-Rqlite-Data-Version"));
   const auto file = [&]() -> Result<std::unique_ptr<FileSource>> {
     RQ_TRY(const std::unique_ptr<TextInput> dump, TextInput::open(path, {.encoding = encoding}));
     Progress progress("convert", settings_.style != Style::Piped);
     RQ_CHECK(load_locally(*dump, copy, before->foreign_keys, progress));
-    RQ_TRY(const RestoreTarget after, examine());
-    if (after != *before)
-      return fail(Errc::Busy, "another client has changed the database meanwhile; stop all writers and retry");
+    if (version.empty()) {
+      RQ_TRY(const RestoreTarget after, examine());
+      if (after != *before) return fail(Errc::Busy, kChangedMeanwhile);
+      note(kUnconditionalLoad);
+    }
     return FileSource::open(copy);
   }();
   scratch.remove();
@@ -103,8 +77,10 @@ void Session::restore_through_file(const std::string& path, const std::string& e
   (*file)->watch(progress);
   web::Request load{.method = "POST", .target = "db/load", .source = file->get()};
   load.headers.emplace_back("Content-Type", "application/octet-stream");
-  if (const auto response = upload_database(std::move(load), /*is_image=*/true))
-    report_restore(*response, path, /*is_image=*/true);
+  if (!version.empty()) load.target += "?if_data_version=" + query_escaped(version);
+  const std::optional<web::Response> response = upload_database(std::move(load), /*is_image=*/true);
+  if (response && response->status == 412) return refuse({Errc::Busy, kChangedMeanwhile});
+  if (response) report_restore(*response, path, /*is_image=*/true);
 }
 
 }  // namespace rq::shell

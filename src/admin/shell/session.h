@@ -15,6 +15,7 @@
 #include "shell/client.h"
 #include "shell/completion.h"
 #include "shell/connection.h"
+#include "shell/files.h"
 #include "shell/interrupt.h"
 #include "shell/json.h"
 #include "shell/render.h"
@@ -258,7 +259,9 @@ class Session {
   void restore_through_file(const std::string& path, const std::string& encoding, bool offline);  // large_restore.cc
   void note(std::string_view text);  // that something was understood in a way which people may not expect
   std::optional<web::Response> upload_database(web::Request request, bool is_image);  // nothing: an error was reported
-  bool download(const std::string& target, const std::string& path, std::string_view what);
+  std::optional<web::Response> download(const std::string& target, const std::string& path, std::string_view what);
+  bool download_backup(const std::string& path, std::string_view what);
+  bool include_journals(const std::string& path, bool packed, std::unique_ptr<FileSource>& file);  // false: reported
 
   Client& client_;
   Connection connection_;

@@ -1,5 +1,6 @@
 #include "base/go_text.h"
 #include "base/strings.h"
+#include "shell/database_file.h"
 #include "shell/effect.h"
 #include "shell/files.h"
 #include "shell/session.h"
@@ -34,12 +35,13 @@ Result<Upload> upload_of(const std::string& path) {
   Upload upload;
   RQ_TRY(upload.file, FileSource::open(path));
   std::string head;
-  text::Unpacker unpacker;
+  text::Unpacker unpacker, inner;  // as on the server
   const text::Sink collect = [&](std::string_view bytes) -> Result<> {
     head += bytes;
     return head.size() < kSqliteHeader.size() ? Result<>() : fail(Errc::Canceled);  // that is enough
   };
-  static_cast<void>(unpacker.add(upload.file->head(64 * 1024), collect));
+  static_cast<void>(
+      unpacker.add(upload.file->head(64 * 1024), [&](std::string_view once) { return inner.add(once, collect); }));
   upload.packed = unpacker.packed();
   upload.is_image = head.starts_with(kSqliteHeader);
   return upload;
@@ -54,6 +56,9 @@ Result<std::unique_ptr<TextInput>> open_sql(const std::string& path, const std::
   if (head.size() < kHeadBytes && is_blank_sql(head))
     return fail(Errc::BadRequest, path + (head.empty() ? " is empty" : " contains no SQL statement") +
                                       "; nothing was restored. Check that the backup or export succeeded");
+  if (trimmed(head) == "PRAGMA foreign_keys=OFF;")
+    return fail(Errc::BadRequest, path + " contains only the first line of a dump; nothing was restored. " +
+                                      "Check that the export succeeded");
   return input;
 }
 
@@ -93,11 +98,12 @@ std::string restore_problem(const Json& result, const std::string& path) {
 
 }  // namespace
 
-bool Session::download(const std::string& target, const std::string& path, std::string_view what) {
+std::optional<web::Response> Session::download(const std::string& target, const std::string& path,
+                                               std::string_view what) {
   auto file = WholeFile::create(path);
   if (!file) {
     error(file.error());
-    return false;
+    return std::nullopt;
   }
   Progress progress(std::string(what), settings_.style != Style::Piped);
   std::uint64_t done = 0;
@@ -106,12 +112,28 @@ bool Session::download(const std::string& target, const std::string& path, std::
     progress.show(done, total);
     return (*file)->write(piece);
   };
-  if (!request({.method = "GET", .target = target}, StatusForm::Colon, Client::Patience::WhileBytesMove, sink))
-    return false;
+  auto response = request({.method = "GET", .target = target}, StatusForm::Colon, Client::Patience::WhileBytesMove,
+                          sink);
+  if (!response) return std::nullopt;
   if (auto finished = (*file)->finish(); !finished) {
     error(finished.error());
-    return false;
+    return std::nullopt;
   }
+  return response;
+}
+
+bool Session::download_backup(const std::string& path, std::string_view what) {
+  if (!download("db/backup", path, what)) return false;
+  const Result<> removed = remove_journals(path);
+  if (!removed) error(removed.error());
+  return removed.has_value();
+}
+
+bool Session::include_journals(const std::string& path, bool packed, std::unique_ptr<FileSource>& file) {
+  Result<DatabaseFile> whole = packed ? DatabaseFile{nullptr, ignored_journal_note(path)} : with_journals(path);
+  if (!whole) return error(whole.error()), false;
+  if (!whole->note.empty()) note(whole->note);
+  if (whole->copy) file = std::move(whole->copy);
   return true;
 }
 
@@ -139,7 +161,7 @@ void Session::run_backup(const std::string& argument) {
   if (argument.starts_with('-') || argument.ends_with(kAll))
     note("\"" + argument + "\" is taken as a file name; for all databases use .backup --all DIRECTORY");
   if (refused_as_database_and_file(".backup", argument)) return;
-  if (download("db/backup", argument, "backup")) print("backup file written successfully\n");
+  if (download_backup(argument, "backup")) print("backup file written successfully\n");
 }
 
 void Session::run_dump(const std::string& argument) {
@@ -180,6 +202,7 @@ void Session::run_restore(const std::string& argument) {
       return restore_through_file(path, encoding, offline);
     if (auto read = read_sql(*upload, path, *std::move(input)); !read) return error(read.error());
   }
+  if (is_image && !include_journals(path, upload->packed, upload->file)) return;
   Progress progress("restore", settings_.style != Style::Piped);
   // With `exact` an error has its line. Piped output is that of rqlite v10, which names none.
   const bool wants_line = !is_image && settings_.style != Style::Piped;
@@ -231,8 +254,9 @@ void Session::run_boot(const std::string& argument) {
   if (argument.empty()) return error("please specify an input file to boot with");
   if (refused_in_transaction(".boot") || refused_as_database_and_file(".boot", argument)) return;
   if (!request({.method = "GET", .target = "status"}, StatusForm::Colon)) return;
-  const auto upload = upload_of(argument);
+  auto upload = upload_of(argument);
   if (!upload || !upload->is_image) return error(argument + " is not a valid SQLite file");
+  if (!include_journals(argument, upload->packed, upload->file)) return;
   Progress progress("boot", settings_.style != Style::Piped);
   upload->file->watch(progress);
   web::Request boot{.method = "POST", .target = "boot", .source = upload->file.get()};
@@ -244,6 +268,7 @@ void Session::run_boot(const std::string& argument) {
     error("boot failed, status code: " + response->status_text() + ", " + response->body, 2);
     return note_effect(effect_of(*response));
   }
+  if (const std::string_view warning = response->header("X-Rqlite-Warning"); !warning.empty()) note(warning);
   print("Node booted successfully.\n");
 }
 
