@@ -51,8 +51,8 @@ class NewTable:
                 continue
             with self._translating(f"the constraint {name}", tokens) as translator:
                 sql = f"CONSTRAINT {quoted(name)} {self._constraint(db, tokens, translator)}"
-                if len(translator.used) == 1:
-                    columns[translator.used.pop()] += " " + sql  # so that DROP COLUMN removes the check
+                if len(translator.used) == 1 and self._belongs_to_column(name, *translator.used):
+                    columns[translator.used.pop()] += " " + sql
                 else:
                     constraints.append(sql)
         parts = [*columns.values(), *constraints]
@@ -82,6 +82,12 @@ class NewTable:
         for note in notes:
             for name in columns or [""]:
                 self.report.add(self.table, name, note)
+
+    def _belongs_to_column(self, check: str, column: str) -> bool:
+        """DROP COLUMN removes a check in the column's definition, but so does an ALTER COLUMN that does not repeat it.
+        Tools treat a check with a name of its own as a separate object. PostgreSQL generates the other names."""
+        generated = re.escape(f"{self.table.name[-1]}_{column}") + r"(_[0-9a-f]{8})?_check\d*"
+        return self.options.checks_on_columns or bool(re.fullmatch(generated, check))
 
     def _declared(self, name: str) -> str:
         return self.options.chosen_type(self.table, name) or self.options.usual_type(self.table.columns[name].type)
