@@ -6,7 +6,6 @@ other driver, they only call the original.
 """
 
 import contextlib
-import dataclasses
 import weakref
 from collections.abc import Iterator
 from typing import Any
@@ -17,11 +16,13 @@ from alembic.ddl.sqlite import SQLiteImpl
 from alembic.operations.batch import BatchOperationsImpl
 from alembic.runtime.migration import MigrationContext
 
+from ._alembic_batch import BatchRebuild, altered, definition
 from ._connection import Connection
-from ._definition import Column, Table, quoted
+from ._definition import Table, folded, quoted
 from ._errors import Error
-from ._migration import MigrationTransaction, has_child_rows, keeping_sequence, query, stored_table
-from ._statement import _tokens, _unquoted, examine
+from ._migration import MigrationTransaction, has_child_rows, query, stored_table
+from ._rebuild import drop_if_created_again
+from ._statement import Statement, _tokens, _unquoted, examine
 
 # A rebuild applies a whole batch at once, so a batch may name a column before it adds it.
 _ORDER = ("drop_index", "drop_constraint", "add_column", "alter_column", "add_constraint", "create_index")
@@ -104,12 +105,18 @@ class _Transactions:
             statement, transaction = examine(sql), self.current()
             if self.driver.autocommit is True or statement.verb in ("BEGIN", "COMMIT", "ROLLBACK", "VACUUM"):
                 transaction.extend_timeout()
-                return
-            # On a file, this PRAGMA works until the first change of rows, because sqlite3 begins a transaction there.
-            value = _tokens(sql)[3:4] if (statement.verb, statement.subject) == ("PRAGMA", "FOREIGN_KEYS") else []
-            if value and not transaction.has_changed_rows:
-                transaction.set_foreign_keys(_unquoted(value[0]) in ("1", "ON", "TRUE", "YES"))
-            transaction.lock()
+            else:
+                self._lock_for(statement, transaction)
+            if statement.verb == "CREATE":
+                drop_if_created_again(self.driver, sql)
+
+    @staticmethod
+    def _lock_for(statement: Statement, transaction: MigrationTransaction) -> None:
+        # On a file, this PRAGMA works until the first change of rows, because sqlite3 begins a transaction there.
+        value = _tokens(statement.sql)[3:4] if (statement.verb, statement.subject) == ("PRAGMA", "FOREIGN_KEYS") else []
+        if value and not transaction.has_changed_rows:
+            transaction.set_foreign_keys(_unquoted(value[0]) in ("1", "ON", "TRUE", "YES"))
+        transaction.lock()
 
 
 def _on_return_to_pool(dbapi_connection: object, record: Any, state: Any) -> None:
@@ -147,17 +154,32 @@ class RqliteImpl(SQLiteImpl):
         if not self.connection.in_transaction():
             self.connection.begin()  # as any statement would
         with self.transactions.atomic():
-            old = stored_table(self.transactions.driver, table_name).column(column_name)
-            if old is None or not _is_ordinary_change(changes):
+            table = stored_table(self.transactions.driver, table_name)
+            if (old := table.column(column_name)) is None or not _is_ordinary_change(changes):
                 super().alter_column(table_name, column_name, **changes)
                 return
-            new, transaction = self._altered(old, changes), self.transactions.current()
+            new, transaction = altered(self.dialect, table, old, changes), self.transactions.current()
             if not new.is_equivalent(old):
                 self.connection.exec_driver_sql(f"ALTER TABLE {quoted(table_name)} ALTER COLUMN {old.name} TO {new}")
             if not new.is_stored_like(old) and transaction.enforces_foreign_keys():
                 transaction.needs_foreign_key_check = True
             if changes.get("name") not in (None, column_name):
                 super().alter_column(table_name, column_name, name=changes["name"])
+
+    def drop_column(self, table_name: str, column: Any, **options: Any) -> None:
+        """As in PostgreSQL, the named checks of this column alone go with it. SQLite would refuse."""
+        if not self.connection.in_transaction():
+            self.connection.begin()
+        with self.transactions.migrating():
+            table = stored_table(self.transactions.driver, table_name)
+        constraints = table.table_constraints if options.get("schema") in (None, "main") else []
+        checks = [one for one in constraints if one.columns == (folded(column.name),) and table.has_check(one.name)]
+        with self.transactions.atomic() if checks else contextlib.nullcontext():
+            for check in checks:
+                self.connection.exec_driver_sql(
+                    f"ALTER TABLE {quoted(table_name)} DROP CONSTRAINT {quoted(check.name)}"
+                )
+            super().drop_column(table_name, column, **options)
 
     def add_constraint(self, const: Any, **options: Any) -> None:
         if _is_named_check(const):
@@ -195,23 +217,23 @@ class RqliteImpl(SQLiteImpl):
         ):
             return False
         table = stored_table(self.transactions.driver, batch.table_name)
-        altered = [arguments[1] for kind, arguments, _ in batch.batch if kind == "alter_column"]
+        changed = [arguments[1] for kind, arguments, _ in batch.batch if kind == "alter_column"]
         dropped = [arguments[0].name for kind, arguments, _ in batch.batch if kind == "drop_constraint"]
         key = query(self.transactions.driver, "SELECT name FROM pragma_table_info(?) WHERE pk", batch.table_name)
 
         def is_possible(kind: str, subject: Any, options: dict[str, Any]) -> bool:
             if kind == "alter_column":
                 # The other operations of a batch refer to a renamed column by its old name.
-                if (name := options.get("name")) and (len(altered) < len(batch.batch) or table.column(name)):
+                if (name := options.get("name")) and (len(changed) < len(batch.batch) or table.column(name)):
                     return False
                 old = table.column(subject)
-                if old is None or (subject,) in key or altered.count(subject) > 1 or not _is_ordinary_change(options):
+                if old is None or (subject,) in key or changed.count(subject) > 1 or not _is_ordinary_change(options):
                     return False
-                return self._altered(old, options).is_stored_like(old)
+                return altered(self.dialect, table, old, options).is_stored_like(old)
             if kind == "add_column":
                 if subject.primary_key or subject.computed is not None or any(options.values()):
                     return False
-                is_constant = subject.server_default is None or self._definition(subject).has_literal_default
+                is_constant = subject.server_default is None or definition(self.dialect, subject).has_literal_default
                 return is_constant and not table.column(subject.name)
             if kind == "add_constraint" and _is_named_check(subject):
                 return subject.name in dropped or not _is_stored_check(subject, table)
@@ -220,20 +242,6 @@ class RqliteImpl(SQLiteImpl):
             return kind in ("create_index", "drop_index")
 
         return all(is_possible(kind, arguments[-1], options) for kind, arguments, options in batch.batch)
-
-    def _altered(self, column: Column, changes: dict[str, Any]) -> Column:
-        if changes.get("type_") is not None:
-            typed = self._definition(sa.Column("c", changes["type_"]))
-            column = dataclasses.replace(column, type=typed.type).with_clause("COLLATE", typed.clause("COLLATE"))
-        if changes.get("nullable") is not None:
-            column = column.with_clause("NULL", "" if changes["nullable"] else "NOT NULL")
-        if (default := changes.get("server_default", False)) is not False:
-            with_default = self._definition(sa.Column("c", sa.Integer, server_default=default))
-            column = column.with_clause("DEFAULT", with_default.clause("DEFAULT"))
-        return column
-
-    def _definition(self, column: Any) -> Column:
-        return Column.parse(self.dialect.ddl_compiler(self.dialect, None).get_column_specification(column))
 
 
 def _is_stored_check(constraint: Any, table: Table) -> bool:
@@ -275,8 +283,14 @@ def _flush(batch: Any) -> None:
                 stack.enter_context(batch.impl.connection.begin())  # as the original would
             stack.enter_context(batch.impl.transactions.atomic())
             batch.impl.plan(batch)
-            if batch._should_recreate():
-                stack.enter_context(keeping_sequence(batch.impl.transactions.driver, batch.table_name))
+            driver = batch.impl.transactions.driver
+            if (
+                batch._should_recreate()
+                and batch.schema in (None, "main")
+                and stored_table(driver, batch.table_name).columns
+            ):
+                BatchRebuild(batch, driver).run()
+                return
         _original_flush(batch)
 
 

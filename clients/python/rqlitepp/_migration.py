@@ -28,8 +28,12 @@ def query(connection: Connection, sql: str, *parameters: object) -> list[Row]:
 
 
 def stored_table(connection: Connection, name: str) -> Table:
-    sql = "SELECT sql FROM sqlite_schema WHERE type = 'table' AND rootpage AND name = ? COLLATE NOCASE"
-    return Table("".join(text for (text,) in query(connection, sql, name)))
+    """With its indexes and triggers. A view and a virtual table have no columns here."""
+    sql = """SELECT type, sql FROM sqlite_schema
+             WHERE tbl_name = ? COLLATE NOCASE AND sql NOT NULL AND (rootpage OR type <> 'table') ORDER BY rowid"""
+    rows = query(connection, sql, name)
+    table, indexes, triggers = ([sql for own, sql in rows if own == kind] for kind in ("table", "index", "trigger"))
+    return Table("".join(table), indexes, triggers)
 
 
 def has_child_rows(connection: Connection, table: str) -> bool:

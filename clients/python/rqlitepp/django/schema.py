@@ -1,7 +1,9 @@
 """The schema editor. It alters a table in place where Django's SQLite backend would copy it (docs/large-tables.md)."""
 
 import contextlib
+import inspect
 import re
+import traceback
 from collections.abc import Iterator
 from types import TracebackType
 from typing import Any, Self
@@ -11,11 +13,16 @@ from django.db.backends import ddl_references
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 from django.db.backends.sqlite3 import schema
 from django.db.backends.utils import strip_quotes
-from django.db.models import CheckConstraint, Index
+from django.db.migrations import AddField, AlterField
+from django.db.models import CheckConstraint
 
-from .._definition import Column, Table
-from .._migration import keeping_sequence, migration_timeout, query, stored_table
+from .._connection import Connection
+from .._definition import Column, Table, folded, normalized, quoted
+from .._migration import migration_timeout, query, stored_table
+from .._rebuild import drop_if_created_again
 from .._statement import Statement
+from . import changes
+from .rebuild import Change, ModelRebuild, declared_names
 
 # Writes that cannot violate a foreign key. Any other spelling only costs a check.
 _HARMLESS = re.compile(
@@ -29,6 +36,8 @@ _HARMLESS = re.compile(
 
 class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
     _needs_foreign_key_check = False
+    _change = Change()
+    _captured: list[Any] | None = None  # while it is a list, statements go there instead of being executed
 
     def __enter__(self) -> Self:
         if not self.connection.disable_constraint_checking():
@@ -64,8 +73,15 @@ class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
                 self.connection.check_constraints()
 
     def execute(self, sql: Any, params: Any = ()) -> None:
-        if isinstance(sql, ddl_references.Statement) and sql.template.startswith("CREATE") and not self.collect_sql:
-            self._avoid_taken_name(sql)
+        if self._captured is not None:
+            self._captured.append(sql)
+            return
+        if isinstance(sql, ddl_references.Statement):
+            if sql.template.startswith("CREATE") and not self.collect_sql:
+                self._avoid_taken_name(sql)
+        elif not self.collect_sql:
+            with self._driver() as driver:
+                drop_if_created_again(driver, str(sql))
         super().execute(sql, params)
 
     def add_field(self, model: Any, field: Any) -> None:
@@ -73,15 +89,25 @@ class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
         if column is None:
             super().add_field(model, field)
             return
-        # Existing rows do not store the column, so dropping the default afterward would rewrite them all.
+        # Existing rows do not store the column, so dropping the default afterward updates them all.
         self._alter_table(model, f"ADD COLUMN {column}")
+        if not (final := self._without_outdated_default(column, field)).is_equivalent(column):
+            with self._harmless():
+                self._alter_table(model, f"ALTER COLUMN {final.name} TO {final}")
         self.deferred_sql.extend(self._field_indexes_sql(model, field))
         self._run_deferred_sql()
+
+    def remove_field(self, model: Any, field: Any) -> None:
+        if not self.collect_sql and field.concrete and not field.many_to_many and self._is_used(model, field):
+            self._remake_table(model, delete_field=field)
+        else:
+            super().remove_field(model, field)
 
     def _alter_field(self, model: Any, old_field: Any, new_field: Any, *arguments: Any, **options: Any) -> None:
         columns = self._columns_to_alter(model, old_field, new_field)
         if columns is None:
-            super()._alter_field(model, old_field, new_field, *arguments, **options)
+            with self._changing(fields=(old_field, new_field)):
+                super()._alter_field(model, old_field, new_field, *arguments, **options)
             return
         old, new = columns
         self._run_deferred_sql()
@@ -99,25 +125,47 @@ class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
             BaseDatabaseSchemaEditor.add_constraint(self, model, constraint)
             self._run_deferred_sql()
         else:
-            super().add_constraint(model, constraint)
+            with self._changing(added=constraint):
+                super().add_constraint(model, constraint)
 
     def remove_constraint(self, model: Any, constraint: Any) -> None:
         if isinstance(constraint, CheckConstraint) and (self.collect_sql or self._has_check(model, constraint)):
             self.execute(constraint.remove_sql(model, self), None)
             self._run_deferred_sql()
         else:
-            super().remove_constraint(model, constraint)
+            with self._changing(removed=constraint):
+                super().remove_constraint(model, constraint)
 
     def remove_index(self, model: Any, index: Any) -> None:
         with self._harmless():  # it is not unique, so no foreign key depends on it
             super().remove_index(model, index)
 
-    def _remake_table(self, model: Any, *arguments: Any, **options: Any) -> None:
-        with contextlib.ExitStack() as stack:
-            if not self.collect_sql:
-                stack.enter_context(self.connection.wrap_database_errors)
-                stack.enter_context(keeping_sequence(self.connection.connection, strip_quotes(model._meta.db_table)))
-            super()._remake_table(model, *arguments, **options)
+    def _remake_table(
+        self, model: Any, create_field: Any = None, delete_field: Any = None, alter_fields: Any = None
+    ) -> None:
+        """For sqlmigrate, the database may be at any migration, so only the model can be used."""
+        if self.collect_sql or not self._stored(model).columns:
+            super()._remake_table(model, create_field, delete_field, alter_fields)
+            return
+        statements: list[Any] = []
+        self._captured = statements
+        try:
+            super()._remake_table(model, create_field, delete_field, alter_fields)
+        finally:
+            self._captured = None
+        create_table, _copy, _drop, _rename, *deferred = statements
+        with self._driver() as driver:
+            rebuild = ModelRebuild(self, driver, model, Table(create_table), alter_fields or [])
+            rebuild.run(create_field, delete_field, self._change, deferred)
+
+    @contextlib.contextmanager
+    def _changing(self, **change: Any) -> Iterator[None]:
+        """Django does not pass these reasons for a rebuild to _remake_table()."""
+        before, self._change = self._change, Change(**change)
+        try:
+            yield
+        finally:
+            self._change = before
 
     def _observe(self, statement: Statement, *_: object) -> None:
         writes = not statement.only_reads and not statement.controls_transaction and statement.verb != "PRAGMA"
@@ -132,25 +180,29 @@ class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
 
     def _column_to_add(self, model: Any, field: Any) -> Column | None:
         """None unless the field has a literal default and ADD COLUMN accepts it."""
-        if field.many_to_many or field.unique or not (column := self._definition(model, field)):
+        if field.many_to_many or field.unique or field.generated or not (column := self._definition(model, field)):
             return None
         if not field.has_db_default() and (default := self.effective_default(field)) is not None:
             column = column.with_clause("DEFAULT", "DEFAULT " + self.prepare_default(default))
-        if not column.has_literal_default or not self.collect_sql and self._stored(model).column(field.column):
+        table = Table("") if self.collect_sql else self._stored(model)
+        if not column.has_literal_default or table.column(field.column):
             return None
-        return column
+        return table.with_type(column, column.type)
 
     def _columns_to_alter(self, model: Any, old_field: Any, new_field: Any) -> tuple[Column, Column] | None:
         """The present and the new definition, or None if the change is left to Django."""
         declared, new = self._definition(model, old_field), self._definition(model, new_field)
         if not declared or not new or old_field.column != new_field.column or not new.is_stored_like(declared):
             return None
-        table = self._stored(model)
-        stored = table.column(strip_quotes(old_field.column))
-        if stored and not declared.clause("DEFAULT") and not new.clause("DEFAULT"):  # add_field() may have kept one
-            declared, new = (column.with_clause("DEFAULT", stored.clause("DEFAULT")) for column in (declared, new))
-        old = declared if self.collect_sql else stored  # for sqlmigrate, the database may be at any migration
-        if not old or not new.is_stored_like(old) or old_field.remote_field and table.has_foreign_key_constraint:
+        before = self._assumed(model, declared) if self.collect_sql else self._stored(model)
+        if new_field.generated or not (old := before.columns.get(new.key)):
+            return None
+        after = before.copy()
+        after.put(self._without_outdated_default(old, new_field, declared))
+        changes.alter_column(after, declared, new, declared_names(model))
+        new = after.columns[new.key]
+        after.put(old)
+        if not new.is_stored_like(old) or after.constraints != before.constraints:
             return None
         if new_field.primary_key and not new.is_equivalent(old):
             return None
@@ -160,9 +212,43 @@ class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
             return None  # the old check could reject the value that replaces NULL
         return old, new
 
+    def _assumed(self, model: Any, declared: Column) -> Table:
+        """For sqlmigrate, the database may be at any migration. The column is as declared, with the default that
+        add_field() may have kept, and with the model's constraints that an import has put into its definition."""
+        table = Table(f"({declared})")
+        if stored := self._stored(model).columns.get(declared.key):
+            if not declared.clause("DEFAULT"):
+                table.put(declared.with_clause("DEFAULT", stored.clause("DEFAULT")))
+            for constraint in stored.constraints:
+                if constraint.name in declared_names(model):
+                    table.add(constraint)
+        return table
+
+    def _without_outdated_default(self, column: Column, field: Any, declared: Column | None = None) -> Column:
+        """Django stores no default, so an INSERT that omits a nullable column writes NULL. The one that add_field()
+        needs for the existing rows may stay only while the field would supply the same value. `declared` is the
+        definition from before the change; a column that is spelled differently has its default from someone else."""
+        if not field.null or field.has_db_default() or not column.has_literal_default:
+            return column
+        if declared and (_spelling(column) != _spelling(declared) or declared.clause("DEFAULT")):
+            return column
+        is_constant = field.has_default() and (not callable(field.default) or field.default in (dict, list))
+        lasts = is_constant and not _has_one_off_default(field)
+        if lasts and column.clause("DEFAULT") == "DEFAULT " + self.prepare_default(self.effective_default(field)):
+            return column
+        return column.with_clause("DEFAULT", "")
+
+    def _is_used(self, model: Any, field: Any) -> bool:
+        """Whether DROP COLUMN would fail on a constraint or an index, or would remove a check of other columns."""
+        table, key = self._stored(model), folded(strip_quotes(field.column))
+        return any(index.uses(key) for index in table.indexes.values()) or any(
+            (key in one.columns) != (one.column == key) or one.column == key and one.keyword in ("PRIMARY", "UNIQUE")
+            for one in table.constraints
+        )
+
     def _definition(self, model: Any, field: Any) -> Column | None:
-        """As in CREATE TABLE. None for a generated field and for one without a column."""
-        sql, parameters = (None, None) if field.generated else self.column_sql(model, field)
+        """As in CREATE TABLE. None for a field without a column."""
+        sql, parameters = self.column_sql(model, field)
         if sql is None or parameters:
             return None
         parts = [self.quote_name(field.column), sql]
@@ -178,32 +264,37 @@ class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
             parts.append(self.sql_create_inline_fk % reference)
         return Column.parse(" ".join(parts))
 
+    def _value_for_nulls(self, field: Any) -> str:
+        is_stored = field.has_db_default()
+        return str(self.db_default_sql(field)[0] if is_stored else self.prepare_default(self.effective_default(field)))
+
     def _fill_nulls(self, model: Any, field: Any) -> None:
-        if field.has_db_default():
-            default, _ = self.db_default_sql(field)
-        else:
-            default = self.prepare_default(self.effective_default(field))
-        if default == "NULL":
+        if (default := self._value_for_nulls(field)) == "NULL":
             return
-        table = model._meta.db_table
-        names = {"table": self.quote_name(table), "column": self.quote_name(field.column)}
-        sql = "SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE"
-        may_violate = field.remote_field or self._stored(model).has_foreign_key_constraint or self._exists(sql, table)
+        table = self._stored(model)
+        names = {"table": self.quote_name(model._meta.db_table), "column": self.quote_name(field.column)}
+        sql = self.sql_update_with_default % {**names, "default": default}
+        if "CONFLICT" in normalized(table.definition()):  # which would delete or skip rows
+            sql = sql.replace("UPDATE", "UPDATE OR ABORT", 1)
+        key = folded(strip_quotes(field.column))
+        may_violate = table.triggers or any(
+            one.keyword == "REFERENCES" and key in one.columns for one in table.constraints
+        )
         with contextlib.nullcontext() if may_violate else self._harmless():
-            self.execute(self.sql_update_with_default % {**names, "default": default}, None)
+            self.execute(sql, None)
 
     def _alter_field_index(self, model: Any, old_field: Any, new_field: Any) -> None:
         had_index, needs_index = (self._field_should_be_indexed(model, field) for field in (old_field, new_field))
         if needs_index and not had_index:
             self.execute(self._create_index_sql(model, fields=[new_field]), None)
         elif had_index and not needs_index:
-            declared = {index.name for index in model._meta.indexes}
-            wanted = {"index": True, "unique": False, "type_": Index.suffix, "exclude": declared}
-            names = self._constraint_names(model, [old_field.column], **wanted)
+            key = folded(strip_quotes(old_field.column))
+            found = changes.indexes_of_field(self._stored(model), key, False, declared_names(model))
+            names = [index.name.encode().lower().decode() for index in found]
             if self.collect_sql and not names:
                 names = [self._create_index_name(model._meta.db_table, [old_field.column])]
             for name in names:
-                self.execute(self._delete_index_sql(model, name), None)
+                self.execute(self.sql_delete_index % {"name": quoted(name)}, None)
 
     def _avoid_taken_name(self, create_index: Any) -> None:
         """The index of a renamed table or column keeps its generated name until the table is rebuilt. Migrations that
@@ -229,14 +320,31 @@ class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
         return self._stored(model).has_check(constraint.name)
 
     def _stored(self, model: Any) -> Table:
-        self.connection.ensure_connection()
-        with self.connection.wrap_database_errors:
-            return stored_table(self.connection.connection, strip_quotes(model._meta.db_table))
+        with self._driver() as driver:
+            return stored_table(driver, strip_quotes(model._meta.db_table))
 
     def _exists(self, sql: str, name: str) -> bool:
+        with self._driver() as driver:
+            return bool(query(driver, sql, strip_quotes(name)))
+
+    @contextlib.contextmanager
+    def _driver(self) -> Iterator[Connection]:
         self.connection.ensure_connection()
         with self.connection.wrap_database_errors:
-            return bool(query(self.connection.connection, sql, strip_quotes(name)))
+            yield self.connection.connection
+
+
+def _spelling(column: Column) -> tuple[str, ...]:
+    return column.name, column.type, column.clause("NULL")
+
+
+def _has_one_off_default(field: Any) -> bool:
+    """For preserve_default=False, the operation sets the field's default while it calls the schema editor. Nothing
+    but the operation on the stack distinguishes that from a lasting default."""
+    for frame, _ in traceback.walk_stack(inspect.currentframe()):
+        if isinstance(operation := frame.f_locals.get("self"), AddField | AlterField):
+            return not operation.preserve_default and operation.name == field.name
+    return False
 
 
 def _is_target(field: Any) -> bool:
