@@ -5,6 +5,7 @@ import asyncio
 import contextlib
 import itertools
 import json
+import pickle
 import random
 import sqlite3
 import subprocess
@@ -194,6 +195,27 @@ def test_the_spool_agrees_with_json_for_any_text_and_split() -> None:
             raised(ValueError, read, data[: dice.randrange(len(data))])
             with contextlib.suppress(ValueError):
                 read(data.replace(dice.choice([b'"', b"]", b"\\"]), b"", dice.randrange(9)))
+
+
+def test_a_concurrent_rowid_can_be_read_if_it_is_not_the_key_but_never_used():
+    url = new_database()
+    connection = rqlitepp.connect(url, isolation_level="CONCURRENT")
+    connection.executescript('CREATE TABLE "a b"(k TEXT PRIMARY KEY); CREATE TABLE t(id INTEGER PRIMARY KEY, v)')
+    for sql in ("INSERT INTO t(v) VALUES(1)", "INSERT INTO t VALUES(NULL, 1)", "INSERT INTO t DEFAULT VALUES"):
+        raised(rqlitepp.NotSupportedError, getattr, connection.execute(sql), "lastrowid")
+    deferring = rqlitepp.connect(url, isolation_level="CONCURRENT", defer_rowid_error=True)
+    uses = [int, str, bool, hash, "{}".format, pickle.dumps, lambda rowid: rowid == 0, lambda rowid: rowid + 1]
+    uses.append(lambda rowid: connection.execute("INSERT INTO t(v) VALUES(?)", [rowid]))
+    for cursor in (
+        connection.execute("INSERT INTO main.[a b] VALUES('x')"),
+        connection.execute('WITH n AS (SELECT 9) REPLACE INTO T AS x (v, "ID") SELECT 1, * FROM n'),
+        deferring.execute("INSERT INTO t(v) VALUES(1)"),
+    ):
+        for use in uses:
+            raised(rqlitepp.NotSupportedError, use, cursor.lastrowid)
+    connection.commit()
+    deferring.commit()
+    assert connection.execute("SELECT id FROM t").fetchall() == [(1,), (2,), (3,), (9,), (10,)]
 
 
 if __name__ == "__main__":

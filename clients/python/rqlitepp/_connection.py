@@ -7,10 +7,11 @@ import time
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Sized
 from types import TracebackType
-from typing import Any, Protocol, Self, TypeVar
+from typing import Any, Protocol, Self, TypeVar, cast
 
-from . import _errors
+from . import _errors, _insert_id
 from ._cluster import Patience
+from ._definition import folded
 from ._errors import Error, ProgrammingError
 from ._http import Steps
 from ._read_committed import MODE as READ_COMMITTED
@@ -211,6 +212,7 @@ class BaseCursor:
         self._connection = connection
         self._rows: Iterator[Row] = iter(())
         self._insert: Reply | None = None
+        self._insert_sql = ""
         self._closed = False
         self.description: tuple[tuple[str, None, None, None, None, None, None], ...] | None = None
         self.column_types: tuple[str, ...] = ()  # as in sqlite3, the description has none
@@ -222,7 +224,15 @@ class BaseCursor:
     @property
     def lastrowid(self) -> int | None:
         """Once it has been read, a replay of the transaction must produce the same value."""
-        return self._insert.read_insert_id() if self._insert else None
+        if not self._insert or not self._insert.lacks_insert_id:
+            return self._insert.read_insert_id() if self._insert else None
+        if not self._connection._session.settings.defer_rowid_error and self._may_generate_key():
+            _insert_id.refuse()
+        return cast(int, _insert_id.UnassignedRowid())
+
+    def _may_generate_key(self) -> bool:
+        """With asyncio, an attribute cannot ask the server."""
+        return True
 
     def setinputsizes(self, sizes: object) -> None:
         pass
@@ -249,7 +259,7 @@ class BaseCursor:
         if statement.changes_rows:
             self.rowcount = reply.rows_affected()
         if statement.verb in ("INSERT", "REPLACE"):
-            self._insert = reply
+            self._insert, self._insert_sql = reply, statement.sql
         if reply.columns:
             names = column_names(reply, self._connection._detect_types)
             self.description = tuple((name, None, None, None, None, None, None) for name in names)
@@ -342,6 +352,17 @@ class Cursor(BaseCursor):
         self._check_open()
         return self._presented(next(self._rows))
 
+    def _may_generate_key(self) -> bool:
+        connection, (table, columns) = self.connection, _insert_id.target_of(self._insert_sql)
+        if (table, columns) not in connection._inserts_with_keys:
+            connection._check_open()
+            lookup = examine(_insert_id.ROWID_COLUMN)
+            reply = connection._run(connection._session.execute(lookup, [lookup.element([table])]))
+            if not reply or any(folded(name) not in columns for (name,) in reply.rows()):
+                return True
+            connection._inserts_with_keys.add((table, columns))
+        return False
+
 
 class Connection(BaseConnection):
     """Threads may share it, but then also share its transaction."""
@@ -357,6 +378,8 @@ class Connection(BaseConnection):
     ) -> None:
         super().__init__(session, isolation_level, autocommit, converters, detect_types)
         self._transport = transport
+        # Tables and columns. After a schema change, an outdated entry only delays the error of lastrowid.
+        self._inserts_with_keys: set[tuple[str, tuple[str, ...]]] = set()
         try:
             self._run(self._connect())
         except BaseException:

@@ -7,7 +7,6 @@ import threading
 from collections.abc import Iterator
 from typing import Any
 
-from ._errors import NotSupportedError
 from ._http import Lost, Response
 from ._spool import SPOOLED, Spool
 
@@ -65,9 +64,12 @@ class Reply:
     def rows_affected(self) -> int:
         return sum(part.get("rows_affected", 0) for part in self._results[self.preceding :] + self._facts)
 
+    @property
+    def lacks_insert_id(self) -> bool:
+        return self._insert_id() is None and self.is_concurrent
+
     def read_insert_id(self) -> int:
-        if self._insert_id() is None and self.is_concurrent:
-            raise NotSupportedError("a concurrent transaction assigns rowids at COMMIT; use INSERT ... RETURNING")
+        assert not self.lacks_insert_id
         self._insert_id_was_read = True
         return self._insert_id() or 0  # the server omits a rowid of 0
 

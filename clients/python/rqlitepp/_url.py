@@ -16,7 +16,7 @@ _URL = re.compile(r"(rqlites?)://(?:([^/?#]*)@)?([^/?#@]+)(?:/([^/?#@]*)/?)?(?:\
 _HOST = re.compile(r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?", re.ASCII)
 _LEVELS = ("linearizable", "strong", "weak", "none", "auto")
 _SWITCHES = {"on": True, "true": True, "1": True, "yes": True, "off": False, "false": False, "0": False, "no": False}
-_OPTIONS = ("failover_timeout", "statement_timeout", "level", "replay", "foreign_keys", "ca", "cert", "key")
+_OPTIONS = "failover_timeout statement_timeout level replay foreign_keys defer_rowid_error ca cert key".split()
 _MALFORMED = (
     "the URL must look like rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001/DATABASE, or begin with rqlites:// "
     "for TLS; percent-encode / ? and # in a password"
@@ -43,6 +43,7 @@ class Settings:
     level: str
     replay: bool
     foreign_keys: bool | None  # None: as the database has it
+    defer_rowid_error: bool
 
     @property
     def prefix(self) -> str:
@@ -102,6 +103,7 @@ def _settings(match: re.Match[str], overrides: Mapping[str, object]) -> Settings
         level=level,
         replay=_switch("replay", options.get("replay", "on")),
         foreign_keys=_switch("foreign_keys", options["foreign_keys"]) if "foreign_keys" in options else None,
+        defer_rowid_error=_switch("defer_rowid_error", options.get("defer_rowid_error", "off")),
     )
 
 

@@ -17,7 +17,7 @@ from sqlalchemy.util import await_only
 
 import rqlitepp
 
-from . import _read_committed, _url
+from . import _insert_id, _read_committed, _url
 from ._http import Steps
 from ._session import Session
 from ._streams import StreamTransport
@@ -63,13 +63,12 @@ class _ExecutionContext(SQLiteExecutionContext):
 
     def get_lastrowid(self) -> Any:
         """SQLAlchemy also asks for it if the key was given."""
-        try:
+        if not self.cursor._insert or not self.cursor._insert.lacks_insert_id:
             return super().get_lastrowid()
-        except rqlitepp.NotSupportedError:
-            key = self.compiled.statement.table.autoincrement_column
-            if key is not None and self.compiled_parameters[0].get(key.key) is None:
-                raise
-            return None
+        key = self.compiled.statement.table.autoincrement_column
+        if key is not None and self.compiled_parameters[0].get(key.key) is None:
+            _insert_id.refuse()
+        return None
 
 
 def _on_checkin(dbapi_connection: object, record: object) -> None:

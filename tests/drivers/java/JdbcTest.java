@@ -181,6 +181,12 @@ public final class JdbcTest {
         statement.execute("INSERT INTO t VALUES(1, 'upserted') ON CONFLICT(id) DO UPDATE SET v = excluded.v");
         fails("HYC00", statement::getGeneratedKeys);
         equal(committed(), List.of("upserted", "end"));
+        statement.execute("BEGIN CONCURRENT");
+        statement.execute("INSERT INTO t(v) VALUES('concurrent')");
+        ResultSet keys = statement.getGeneratedKeys();
+        equal(keys.next(), true);
+        fails("HY000", () -> keys.getLong(1));
+        statement.execute("ROLLBACK");
     }
 
     private static void batchesAndKeys() throws SQLException {

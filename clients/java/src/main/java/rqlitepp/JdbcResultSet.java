@@ -68,6 +68,7 @@ final class JdbcResultSet extends ResultSetDefaults {
     private final JdbcStatement statement;
     private final List<String> columns;
     private final Rows rows;
+    private final boolean holdsRowids;
     private final int rowCount;
     private final JdbcResultSetMetaData metaData;
     /** From 0, before the first row, to one after the last. */
@@ -79,6 +80,7 @@ final class JdbcResultSet extends ResultSetDefaults {
     JdbcResultSet(JdbcStatement statement, Result result, Rows rows, int maxRows) {
         this.statement = statement;
         columns = result.columns;
+        holdsRowids = result.holdsRowids;
         this.rows = rows;
         rowCount = maxRows > 0 ? Math.min(maxRows, rows.size()) : rows.size();
         metaData = new JdbcResultSetMetaData(result, rows);
@@ -91,6 +93,10 @@ final class JdbcResultSet extends ResultSetDefaults {
         }
         try {
             Object value = rows.get(position - 1)[metaData.indexOf(column)];
+            if (value == null && holdsRowids) { // only now, because libraries fetch keys that they do not use
+                throw new SQLException("a concurrent transaction assigns rowids at COMMIT; name the key columns",
+                        "HY000");
+            }
             wasNull = value == null;
             return value;
         } catch (UncheckedIOException e) {

@@ -254,6 +254,7 @@ class JdbcStatement extends StatementDefaults {
     private Result collectKeys() throws SQLException {
         Result keys = new Result();
         boolean byName = !withKeys.isEmpty() && withKeys.get(0).call().returnsKeys();
+        keys.holdsRowids = !byName;
         int count = byName ? withKeys.get(0).call().keyCount() : 1;
         keys.columns.addAll(byName ? last(count, withKeys.get(0).result().columns) : List.of("last_insert_rowid()"));
         keys.types.addAll(byName ? last(count, withKeys.get(0).result().types) : List.of("bigint"));

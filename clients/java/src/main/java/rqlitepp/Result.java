@@ -3,7 +3,6 @@ package rqlitepp;
 import com.google.gson.stream.JsonReader;
 import com.google.gson.stream.JsonToken;
 import java.io.IOException;
-import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -24,6 +23,8 @@ final class Result {
     boolean hadNoEffect;
     /** Its transaction is. */
     boolean isConcurrent;
+    /** Whether the rows are generated keys, in which null stands for a rowid that is assigned at COMMIT. */
+    boolean holdsRowids;
 
     private long insertId;
     private boolean insertIdWasRead;
@@ -61,9 +62,9 @@ final class Result {
     }
 
     /** From now on, a replay of the transaction must produce the same ID. */
-    long readInsertId() throws SQLException {
+    Long readInsertId() {
         if (insertId == 0 && isConcurrent) {
-            throw new SQLException("a concurrent transaction assigns rowids at COMMIT; name the key columns", "HY000");
+            return null;
         }
         insertIdWasRead = true;
         return insertId;
