@@ -153,7 +153,7 @@ def test_a_torn_copy_is_repaired_or_refused():
         code, _, err = shell(node, "-e", ".restore app.db")
         assert code != 0 and "cannot be rebuilt: UNIQUE constraint failed" in err, err
         assert node.rows("SELECT state FROM t WHERE state > 'state-1'") == [["state-3"]]
-        assert os.listdir(node.dir + "/staging") == []
+        harness.wait_for(lambda: os.listdir(node.dir + "/staging") == [], "the refused file to be removed")
 
 
 if __name__ == "__main__":

@@ -56,6 +56,11 @@ Result<DatabaseState> database_state(const std::string& path) {
   return state;
 }
 
+Error copy_error(const std::string& from, const std::string& to, const std::error_code& error) {
+  return {Errc::Io, "cannot copy " + from + " to " + to + ": " + error.message() +
+                        "; if space is short, set TMPDIR to another directory"};
+}
+
 // Returns the names of the journals. The database comes first: whatever a checkpoint writes to it meanwhile is in the
 // WAL, until the WAL restarts.
 Result<std::vector<std::string>> copy_database(const std::string& path, const std::string& copy) {
@@ -68,12 +73,30 @@ Result<std::vector<std::string>> copy_database(const std::string& path, const st
     fs::copy_file(from, to, error);
     if (error == std::errc::no_such_file_or_directory && !suffix.empty()) continue;
     if (!error) fs::permissions(to, fs::perms::owner_read | fs::perms::owner_write, error);
-    if (error)
-      return fail(Errc::Io, "cannot copy " + from + " to " + to + ": " + error.message() +
-                                "; if space is short, set TMPDIR to another directory");
+    if (error) return fail(copy_error(from, to, error));
     if (!suffix.empty() && fs::file_size(to, error) > 0) journals.push_back(from);
   }
   return journals;
+}
+
+Result<DatabaseFile> open_copy(const std::string& path, const std::string& copy,
+                               const std::vector<std::string>& journals) {
+  const std::string what = journals.empty() ? path : path + " together with " + joined(journals, " and ");
+  if (const Result<> absorbed = sql::absorb_journals(copy); !absorbed)
+    return fail(absorbed.error().code, "cannot read " + what + ": " + absorbed.error().text());
+  RQ_TRY(std::unique_ptr<FileSource> file, FileSource::open(copy));
+  return DatabaseFile{std::move(file), journals.empty() ? "" : "read " + what};
+}
+
+std::string ignoring(const std::string& journal, const std::string& path) {
+  return "ignoring " + journal + ", because " + path +
+         " is compressed. If they belong together, the database lacks its last commits or is inconsistent: "
+         "decompress it in the same directory, and load it again";
+}
+
+Error removal_error(const std::string& journal, const std::error_code& error) {
+  return {Errc::Io, "cannot remove " + journal + ": " + error.message() +
+                        "; remove it before you use the backup, because it belongs to the earlier file"};
 }
 
 // SQLite puts the journals beside the target of a symbolic link.
@@ -98,11 +121,7 @@ Result<DatabaseFile> with_journals(const std::string& path) {
     if (interrupted()) return fail(Errc::Canceled, "interrupted");
     const bool same_wal = before.wal.is_live_journal() && before.wal.header == after.wal.header;
     if (std::exchange(before, after) != after && !same_wal) continue;
-    const std::string used = journals.empty() ? "" : " together with " + joined(journals, " and ");
-    if (const Result<> absorbed = sql::absorb_journals(copy); !absorbed)
-      return fail(absorbed.error().code, "cannot read " + path + used + ": " + absorbed.error().text());
-    RQ_TRY(std::unique_ptr<FileSource> file, FileSource::open(copy));
-    return DatabaseFile{std::move(file), used.empty() ? "" : "read " + path + used};
+    return open_copy(path, copy, journals);
   }
   return fail(Errc::Busy, path +
                               " keeps changing; stop the program that writes it, or load a copy from: sqlite3 FILE " +
@@ -113,10 +132,7 @@ std::string ignored_journal_note(const std::string& path) {
   const std::string plain = path.ends_with(".gz") ? path.substr(0, path.size() - 3) : path;
   for (const std::string_view suffix : {sql::kWalSuffix, sql::kRollbackSuffix})
     for (const std::string& journal : {plain + std::string(suffix), plain + std::string(suffix) + ".gz"})
-      if (state_of(journal).value_or(FileState()).is_live_journal())
-        return "ignoring " + journal + ", because " + path +
-               " is compressed. If they belong together, the database lacks its last commits or is inconsistent: "
-               "decompress it in the same directory, and load it again";
+      if (state_of(journal).value_or(FileState()).is_live_journal()) return ignoring(journal, path);
   return {};
 }
 
@@ -126,9 +142,7 @@ Result<> remove_journals(const std::string& path) {
   for (const std::string_view suffix : {sql::kWalSuffix, sql::kRollbackSuffix, sql::kSharedMemorySuffix}) {
     const std::string journal = path + std::string(suffix);
     if (!fs::is_regular_file(journal, error)) continue;
-    if (!fs::remove(journal, error) && error)
-      return fail(Errc::Io, "cannot remove " + journal + ": " + error.message() + "; remove it before you use " + path +
-                                ", because it belongs to the earlier file");
+    if (!fs::remove(journal, error) && error) return fail(removal_error(journal, error));
   }
   return {};
 }
