@@ -50,8 +50,8 @@ Error still_running(Index index) {
 void AbandonedWrites::wait(const pb::Request& request, SteadyTime deadline, Done done) {
   std::vector<replica::AbandonedWrite> writes = replica_.abandoned_writes();
   if (writes.empty()) return done(sql::TableSet());
-  const Result<> queued =
-      pool_.submit([this, &request, deadline, done, writes = std::move(writes)](sql::Reader* reader, const Error* error) {
+  const Result<> queued = pool_.submit(
+      [this, &request, deadline, done, writes = std::move(writes)](sql::Reader* reader, const Error* error) {
         if (error != nullptr) return done(fail(*error));
         Conflict conflict = find_conflict(reader->connection(), request, writes);
         const Index last = conflict.last;

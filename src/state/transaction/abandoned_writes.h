@@ -1,4 +1,4 @@
-// AbandonedWrites: lets a linearizable query wait for the long writes whose clients have left, if they change its tables
+// AbandonedWrites: lets a linearizable query wait for the long writes to its tables whose clients have left
 // (docs/design/0032-slow-networks.md#writes-whose-client-has-left).
 //
 // Such a client learns the outcome only from the data. If a query denied a committed write, it would be sent again.
