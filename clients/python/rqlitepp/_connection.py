@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import re
 import sqlite3
 import time
 import warnings
@@ -286,7 +287,7 @@ class BaseCursor:
         if connection._autocommit == LEGACY_TRANSACTION_CONTROL and connection.in_transaction:
             yield from connection._end("COMMIT")
         session = connection._session
-        may_set = "foreign_keys" in script.lower() and not connection.in_transaction
+        may_set = bool(re.search("(?i)foreign_keys", script)) and not connection.in_transaction
         had_foreign_keys = may_set and (yield from session.enforces_foreign_keys())
         is_deliberate = False  # PRAGMAs alone are the application's settings, unless they fail
         try:
