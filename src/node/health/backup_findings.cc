@@ -54,10 +54,59 @@ void check_earlier_data(Findings& out, const Cluster& cluster, const Group& main
       out.emplace_back(waiting(copy->earlier(), member.id)).node = member.id;
 }
 
+struct StorageJob {
+  const Job& (Copy::*job)() const;
+  const char* what;
+  const char* flag;
+};
+
+void check_storage(Findings& out, const Cluster& cluster, const StorageJob& kind) {
+  using pb::health::StorageCheck;
+  const auto check_of = [&kind](const Member& member) -> const StorageCheck& {
+    const Copy* const copy = member.copy(kMainDatabase);
+    return copy != nullptr ? (copy->*kind.job)().storage() : StorageCheck::default_instance();
+  };
+  const auto can_probe = [&](const Member& member) {
+    const StorageCheck& check = check_of(member);
+    return check.state() != StorageCheck::UNCHECKED && check.state() != StorageCheck::CHECKING && !check.denied();
+  };
+  // Credentials may be limited to what the backups need. If they allow too little, the leader's job fails.
+  const bool permits_probes = std::ranges::any_of(cluster.members, can_probe);
+  const std::string what = kind.what, flag = kind.flag;
+  const std::string opt_out = R"(if each node has its own on purpose, set "shared": false in the file of )" + flag;
+  Names apart;
+  bool production = false;
+  for (const Member& member : cluster.members) {
+    const StorageCheck& check = check_of(member);
+    if (check.state() == StorageCheck::MISSING)
+      out.emplace_back(
+             about_backups(Finding::Level::Bad, "storage_missing",
+                           "node " + member.id + " lacks the shared storage of " + what + ": " + check.detail(),
+                           "mount the same volume on that node, which notices that by itself; " + opt_out))
+          .node = member.id;
+    if (check.state() == StorageCheck::FAILING && permits_probes)
+      out.emplace_back(about_backups(Finding::Level::Warning, "storage_failing",
+                                     "node " + member.id + " cannot use the storage of " + what + ": " + check.detail(),
+                                     "give it the same mount, UID, credentials and key for " + flag +
+                                         " as the other nodes, because it can become the leader"))
+          .node = member.id;
+    if (check.state() != StorageCheck::NOT_SHARED) continue;
+    apart.insert(member.id);
+    production |= member.status->production();
+  }
+  if (!apart.empty())
+    out.push_back(about_backups(production ? Finding::Level::Bad : Finding::Level::Warning, "storage_not_shared",
+                                "these nodes do not share the storage of " + what +
+                                    " with the others, so each has only what it wrote as the leader: " + joined(apart),
+                                "give all nodes the same location, and mount the same volume there; " + opt_out));
+}
+
 }  // namespace
 
 void check_backups(Findings& out, const Cluster& cluster, const Group& main) {
   check_earlier_data(out, cluster, main);
+  check_storage(out, cluster, {&Copy::history, "the history archive", "-history"});
+  check_storage(out, cluster, {&Copy::backup, "the automatic backups", "-auto-backup"});
   bool production = false;
   Names without;  // only a leader makes backups, and any voter can lead
   for (const Member& member : cluster.members) {

@@ -113,8 +113,13 @@ bool leads_any(const Node& node) {
   return std::ranges::any_of(node.databases(), [](const Database& database) { return database.copy().leads(); });
 }
 
+bool lacks_archive(const Node& node) {
+  const Database* const main = database_in(node, kMainDatabase);
+  return main != nullptr && main->copy().history().storage().state() == pb::health::StorageCheck::MISSING;
+}
+
 bool is_poor_leader(const Node& node) {
-  return node.avoids_leading() || node.distant() || node.disk().room() < node.disk().reserve() ||
+  return node.avoids_leading() || node.distant() || lacks_archive(node) || node.disk().room() < node.disk().reserve() ||
          node.disk().slow_sync_ms() != 0;
 }
 

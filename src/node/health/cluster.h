@@ -69,7 +69,11 @@ std::string roomier_leader(const Cluster& cluster, const Database& database);
 
 bool leads_any(const Node& node);
 
-// Whether leadership should not be moved to the node: it avoids leading, is distant, or its disk is full or slow.
+// Whether the node has the wrong storage for the history archive, so that it archives nothing as the leader.
+bool lacks_archive(const Node& node);
+
+// Whether leadership should not be moved to the node: it avoids leading, is distant, lacks the archive, or its disk is
+// full or slow.
 bool is_poor_leader(const Node& node);
 
 // The voter that can lead now instead of the collecting node; empty: none. It is not a poor leader, and has every entry

@@ -40,6 +40,26 @@ TEST(Findings, AHealthyClusterHasNone) {
           {"", [](TestCluster& test) { test.copy(3).mutable_cdc()->set_error("from when it was the leader"); }}});
 }
 
+TEST(Findings, NameTheNodesThatLackTheStorage) {
+  using Check = pb::health::StorageCheck;
+  const auto states = [](std::array<Check::State, 3> of_nodes, bool production = false) {
+    return [=](TestCluster& test) {
+      for (std::size_t node = 1; node <= 3; ++node) {
+        test.node(node).set_production(production);
+        Check& check = *test.node(node).mutable_databases(0)->mutable_copy()->mutable_backup()->mutable_storage();
+        check.set_state(of_nodes.at(node - 1));
+        check.set_denied(check.state() == Check::FAILING);
+      }
+    };
+  };
+  expect({{"", states({Check::SHARED, Check::CHECKING, Check::UNCONFIRMED})},
+          {"critical storage_missing n3", states({Check::SHARED, Check::SHARED, Check::MISSING})},
+          {"warning storage_failing n1", states({Check::FAILING, Check::SHARED, Check::SHARED})},
+          {"", states({Check::FAILING, Check::FAILING, Check::UNCHECKED})},
+          {"warning storage_not_shared", states({Check::NOT_SHARED, Check::NOT_SHARED, Check::NOT_SHARED})},
+          {"critical storage_not_shared", states({Check::NOT_SHARED, Check::NOT_SHARED, Check::NOT_SHARED}, true)}});
+}
+
 TEST(Findings, CompareTheClusterWithWhatWasIntended) {
   const auto main_of = [](TestCluster& test, std::size_t node) {
     return test.node(node).mutable_databases(0)->mutable_copy();

@@ -22,7 +22,8 @@ constexpr int kPassesBeforeLog = 5;
 // The causes of the other findings have log lines of their own.
 constexpr auto kLoggedCodes = std::to_array<std::string_view>(
     {"removed", "disk_full", "disk_low", "disk_slow", "descriptors", "certificate", "users_differ", "auth_differs",
-     "awaits_rebuild", "not_restored", "few_voters", "no_backups"});
+     "awaits_rebuild", "not_restored", "few_voters", "no_backups", "storage_missing", "storage_failing",
+     "storage_not_shared"});
 
 }  // namespace
 
@@ -69,7 +70,8 @@ SteadyTime Monitor::pass() {
   distant_ = health::is_distant(cluster);
   degraded_ = distant_ || health::is_poor_leader(*own_);
   // A distant node waits for one pass, so that the coordinator hears of it first and does not return a leadership.
-  if ((own_->avoids_leading() || (distant_ && own_->distant())) && !stopping_) give_up_leadership();
+  if ((own_->avoids_leading() || (distant_ && own_->distant()) || health::lacks_archive(*own_)) && !stopping_)
+    give_up_leadership();
   const bool is_member = !main_->node().view().members().empty();
   if (is_member) log_changes(diagnose(cluster));
   return next_pass_ = now() + (is_member ? kInterval : kJoiningInterval);
@@ -250,8 +252,10 @@ void Monitor::give_up_leadership() {
     for_each_open(*cluster, [&](Database& database, const health::Database& status) {
       const std::string successor = better_leader(*cluster, status, *before);
       if (successor.empty()) return;
-      log::info("health", "transferring the leadership to node " + successor + ", because " +
-                              (before->avoids_leading() ? "of -raft-avoid-leader" : "this node is far from a quorum"));
+      const char* const reason = before->avoids_leading()         ? "of -raft-avoid-leader"
+                                 : health::lacks_archive(*before) ? "this node lacks the history archive"
+                                                                  : "this node is far from a quorum";
+      log::info("health", "transferring the leadership to node " + successor + ", because " + reason);
       database.node().step_down(successor, /*wait=*/true, {}, [attempt](http::TextReply&&) {});
     });
   });

@@ -28,7 +28,13 @@ Result<> parse(std::string_view file, const Environment& environment, JsonDocume
 // One file may serve both flags: the keys of the other one are known.
 constexpr std::string_view kAllKeys[] = {
     "interval",           "no_compress", "vacuum", "timestamp", "keep", "restore", "timeout", "continue_on_failure",
-    "continue_if_missing"};
+    "continue_if_missing", "shared"};
+
+Result<std::optional<bool>> take_shared(ConfigObject& keys) {
+  if (!keys.find("shared")) return std::optional<bool>();
+  RQ_TRY(const bool shared, keys.flag("shared"));
+  return std::optional(shared);
+}
 
 Result<> take_version(ConfigObject& keys) {
   const JsonValue version = keys.find("version");
@@ -298,6 +304,7 @@ Result<BackupConfig> parse_backup_config(std::string_view file, const Environmen
   if (interval->count() <= 0) return fail(Errc::BadRequest, "invalid interval");
   out.interval = *interval;
   RQ_TRY(out.target, take_target(keys, out.remarks));
+  RQ_TRY(out.target.shared, take_shared(keys));
   RQ_TRY(const bool plain, keys.flag("no_compress"));
   out.compress = !plain;
   RQ_TRY(out.timestamp, keys.flag("timestamp"));
@@ -343,11 +350,12 @@ Result<HistoryConfig> parse_history_config(std::string_view file, const Environm
     for (const std::string& unset : out.remarks) parsed.error().detail += "; " + unset;
     return fail(parsed.error());
   }
-  RQ_CHECK(refuse_unknown_keys(document, "", {"version", "type", "sub", "interval", "keep", "key_file"}));
+  RQ_CHECK(refuse_unknown_keys(document, "", {"version", "type", "sub", "interval", "keep", "key_file", "shared"}));
   RQ_CHECK(check_history_variables(file, environment));
   ConfigObject keys(document, "");
   RQ_CHECK(take_version(keys));
   RQ_TRY(out.target, take_history_target(keys));
+  RQ_TRY(out.target.shared, take_shared(keys));
   RQ_TRY(out.interval, take_history_duration(keys, "interval", out.interval, 10ms, 1h,
                                              R"(a duration with a unit from "10ms" to "1h", such as "1s")"));
   // The upper limit keeps the sum of a time and `keep` within 64 bits of nanoseconds.

@@ -13,6 +13,7 @@
 #include <string_view>
 #include <vector>
 
+#include "archive/storage_guard.h"
 #include "archive/volume.h"
 #include "base/clock.h"
 #include "base/result.h"
@@ -25,6 +26,8 @@ struct Target {
   std::map<std::string, std::string> options;  // see objects/src/options.rs; of "file": "dir"
   std::string name;                            // "backups/db.sqlite3.gz"; of "file" without the directory
   std::shared_ptr<Volume> volume = nullptr;    // of "file", shared by all that a node opens there; may be null
+  std::optional<bool> shared = {};             // whether all nodes must reach the same storage; nullopt: not stated
+  std::shared_ptr<StorageGuard> guard = nullptr;  // of a node's jobs; may be null
 
   // For people: "s3://bucket/backups/db.sqlite3.gz".
   std::string shown(std::string_view file_name) const;

@@ -61,6 +61,7 @@ class Directory final : public Storage {
 
   Result<> put(const std::string& name, const Metadata& metadata, std::uint64_t, backup::Source& source,
                const Check& before_commit) override {
+    if (name.starts_with(kBackupProbePrefix)) return put_probe(name, source);
     const std::string scratch = scratch_name();
     RQ_TRY(const FileLock writing, begin_writing(scratch));
     const Result<> stored = [&]() -> Result<> {
@@ -179,6 +180,14 @@ class Directory final : public Storage {
     return options_.try_lock(path(scratch));  // creates it with mode 0600: a database is its owner's
   }
 
+  Result<> put_probe(const std::string& name, backup::Source& source) {
+    RQ_CHECK(may_continue());
+    const std::string scratch = name + ".tmp";
+    RQ_TRY(const FileLock writing, options_.try_lock(path(scratch)));  // for the mode of a backup
+    RQ_CHECK(write(scratch, source));
+    return disk_.rename(path(scratch), path(name));
+  }
+
   Result<> write(const std::string& scratch, backup::Source& source) {
     RQ_TRY(const auto file, disk_.open(path(scratch), io::OpenMode::CreateOrOpen));
     std::uint64_t at = 0;
@@ -207,12 +216,13 @@ class Directory final : public Storage {
   // Readers take no lock. The labels belong to the opened file if the index was the same before and after the open.
   Result<Opened> open_file(const std::string& name) {
     RQ_CHECK(may_continue());
+    const auto index = [&] { return name.starts_with(kBackupProbePrefix) ? std::string() : read_index(); };
     for (int tries = 0; tries < kOpenTries; ++tries) {
-      RQ_TRY(const std::string before, read_index());
+      RQ_TRY(const std::string before, index());
       Result<std::unique_ptr<io::File>> file = disk_.open(path(name), io::OpenMode::ReadOnly);
       if (!file && file.error().code == Errc::NotFound) RQ_CHECK(all_names());
       if (!file) return fail(file.error());
-      RQ_TRY(const std::string after, read_index());
+      RQ_TRY(const std::string after, index());
       if (before != after) continue;
       RQ_TRY(const std::uint64_t bytes, (*file)->size());
       RQ_TRY(Metadata labels, labels_of(parse_index(after), name, **file));

@@ -6,6 +6,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "archive/file_lock.h"
 #include "archive/storage.h"
@@ -13,6 +14,9 @@
 #include "io/disk.h"
 
 namespace rq::archive {
+
+// The files of prober.h are no backups: they have no labels, and leave METADATA.json and its lock alone.
+inline constexpr std::string_view kBackupProbePrefix = ".probe-";
 
 struct DirectoryOptions {
   TryLock try_lock = try_lock_file;

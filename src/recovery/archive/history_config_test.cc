@@ -53,7 +53,7 @@ TEST(HistoryConfig, GivesALocationOneSpelling) {
 
 TEST(HistoryConfig, RefusesUnknownAndDuplicateKeys) {
   EXPECT_EQ(error_text(with_keys(R"("keyfile":"/k")")),
-            "unknown key keyfile; the valid keys are version, type, sub, interval, keep, key_file");
+            "unknown key keyfile; the valid keys are version, type, sub, interval, keep, key_file, shared");
   EXPECT_THAT(error_text(with_keys(R"("timestamp":true)")), StartsWith("unknown key timestamp"));
   EXPECT_THAT(error_text(with_sub("file", R"("dir":"/d","key_file":"/k")")), StartsWith("unknown key sub.key_file"));
   EXPECT_THAT(error_text(with_sub("s3", R"("bucket":"b","name":"h")")), StartsWith("unknown key sub.name"));

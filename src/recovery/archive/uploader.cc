@@ -130,9 +130,16 @@ std::chrono::nanoseconds Uploader::look(Database& database) {
     return std::min(config_.interval, kPoll);
   }
   const Result<std::chrono::nanoseconds> pause = back_up(database, state);
-  if (pause) return *pause;
-  const std::string why = pause.error().text();
-  return failed(why, "failed to upload to " + config_.target.shown(config_.target.name) + ": " + why);
+  const Result<> counts = pause ? confirm_storage() : fail(pause.error());
+  if (counts) return *pause;
+  const std::string why = counts.error().text();
+  const auto retry = failed(why, "failed to upload to " + config_.target.shown(config_.target.name) + ": " + why);
+  return pause ? std::min(*pause, kSoon) : retry;
+}
+
+Result<> Uploader::confirm_storage() const {
+  if (!config_.target.guard) return {};
+  return config_.target.guard->confirm([this] { return loop_.stopping(); });
 }
 
 // The value: how long there is nothing to do.
@@ -311,6 +318,7 @@ Result<> Uploader::check_unchanged(const std::string& name, const std::optional<
 }
 
 void Uploader::succeeded(WallTime time) {
+  if (!confirm_storage()) return;  // look() reports that
   retry_.reset();
   counters_.last_success.set(std::chrono::duration_cast<std::chrono::seconds>(time.time_since_epoch()).count());
   const std::lock_guard lock(mutex_);
@@ -350,6 +358,7 @@ Result<> Uploader::upload(Database& database, const Database::State& state, cons
   RQ_TRY(saved_, confirm({.name = name, .bytes = sent.load(), .metadata = metadata}));
   const WallTime done = clock_.wall();
   const std::chrono::nanoseconds took = clock_.now() - begun;
+  if (!confirm_storage()) return {};  // look() reports that
   const auto bytes = static_cast<std::int64_t>(sent.load());
   counters_.ok.add();
   counters_.total_bytes.add(bytes);

@@ -8,6 +8,9 @@
 // What another cluster made is not replaced: it may be all that is left of a cluster whose nodes began anew, empty.
 // It is copied to a timestamped name first. If it cannot be read or copied, the new backup gets such a name instead.
 //
+// On a storage that the target's guard refuses, backups are still made, because a copy there is better than none. They
+// are reported as failures.
+//
 // One loop with a low priority, `uploader`: it reads the database twice, first for its checksum, which
 // must be known before the file is begun. Memory: O(1). A file that a failure or a stop left incomplete is not there.
 // Failures are told in the log and in status(); they are tried again after a minute, then less and less often up to the
@@ -94,6 +97,7 @@ class Uploader {
   Result<> upload(Database& database, const Database::State& state, const std::string& name, WallTime now,
                   const Storage::Check& before_commit);
   Result<Saved> confirm(const StoredFile& sent);
+  Result<> confirm_storage() const;
   void succeeded(WallTime time);
   std::chrono::nanoseconds failed(const std::string& why, const std::string& log_line);
 

@@ -27,9 +27,9 @@ class Volume {
   Result<> open(IfMissing if_missing);
   Result<> check();  // the volume is mounted, and the directory exists
   [[nodiscard]] const std::string& root() const { return root_; }
+  Result<std::string> mount_point();  // as last learned; empty: the root file system
 
  private:
-  Result<std::string> mount_point();
   Result<> check_mounted();
   void remember(const std::string& mount_point);
 
