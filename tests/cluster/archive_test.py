@@ -129,14 +129,14 @@ def test_old_backups_go_and_another_leader_uploads_nothing_again():
         assert set(foreign) < set(s3.names()), s3.names()
         skipped = uploads(leader)["num_uploads_skipped"]
         wait_uploads(leader, skipped + 1, "num_uploads_skipped")
-        puts = sum(request.startswith("PUT") for request in s3.requests)
+        puts = sum(request.startswith("PUT") and "/.probe-" not in request for request in s3.requests)
         leader.request("POST", "/leader?wait")
         other = wait_for(
             lambda: next((n for n in c.nodes if n is not leader and n.state() == "Leader"), None), "a leader"
         )
         wait_uploads(other, 1, "num_uploads_skipped")
         assert uploads(other)["num_uploads_skipped_id"] >= 1, uploads(other)
-        assert sum(request.startswith("PUT") for request in s3.requests) == puts
+        assert sum(request.startswith("PUT") and "/.probe-" not in request for request in s3.requests) == puts
 
 
 def test_a_new_cluster_begins_with_the_newest_backup():

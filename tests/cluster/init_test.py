@@ -144,6 +144,19 @@ def test_a_cluster_is_created_changed_and_repaired_with_only_its_files():
         assert "rqlite_raft" in run("curl", "-fsS", *scrape, cwd="cluster")
 
 
+def test_only_a_new_cluster_requires_a_shared_directory():
+    def shared(directory, *flags):
+        run(BINARY, "init", "-o", directory, "-history", "history.json", *flags)
+        return json.loads(Path(directory, "n1/history.json").read_text()).get("shared")
+
+    with workstation():
+        Path("history.json").write_text('{"type": "file", "sub": {"dir": "/mnt/history"}}')
+        run(BINARY, "init", "-o", "existing", "-hosts", "db1")
+        assert (shared("new", "-hosts", "db1"), shared("new"), shared("existing")) == (True, True, None)
+        Path("history.json").write_text('{"type": "file", "shared": false, "sub": {"dir": "/mnt/history"}}')
+        assert shared("new") is False
+
+
 def test_secrets_are_random_private_and_off_the_nodes():
     with workstation():
         Path("history.json").write_text('{"type": "file", "sub": {"dir": "/mnt/history"}}')

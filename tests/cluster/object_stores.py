@@ -96,7 +96,9 @@ class Store:
         self.server.server_close()
 
     def names(self, bucket="backups"):
-        return sorted(name[len(bucket) + 1 :] for name in list(self.objects) if name.startswith(bucket + "/"))
+        """Without the short-lived files with which the nodes compare their storage."""
+        found = (name for name in list(self.objects) if name.startswith(bucket + "/") and "/.probe-" not in name)
+        return sorted(name[len(bucket) + 1 :] for name in found)
 
     def metadata(self, name, bucket="backups"):
         headers = self.objects[bucket + "/" + name].headers

@@ -13,6 +13,7 @@
 #include "restore/first_load.h"
 #include "restore/saved_settings.h"
 #include "restore/startup_check.h"
+#include "restore/storage_check.h"
 
 namespace rq::app {
 namespace {
@@ -78,6 +79,7 @@ class AutoBackup final : public Part {
     info_ = &around.database;
     databases_ = &around.databases;
     file_ = around.options.auto_backup;
+    options_ = &around.options;
     clock_ = &around.clock;
     metrics_ = &around.metrics;
     node_ = &around.node;
@@ -107,8 +109,9 @@ class AutoBackup final : public Part {
     const Result<> opened = restore::check_destination(
         store, target.shown(target.name), [target] { return archive::open_backups(target, archive::Use::Write); });
     if (!opened) return failed(opened.error().text());
+    target.guard = check_ = restore::StorageCheck::start(*config, *node_, *options_);
     catalog_.emplace(restore::CatalogArchiver::Options{"uploader", restore::cluster_label,
-                                                       archive::file_name_of(target), retention_of(*config)},
+                                                       archive::file_name_of(target), retention_of(*config), check_},
                      archive::open_catalog_files(target, archive::Use::Write),
                      archive::UsersFiles(target, archive::Use::Write), *node_, store, *databases_);
     begin(*config, archive::open_main_backups(target), store);
@@ -129,7 +132,8 @@ class AutoBackup final : public Part {
     out["last_upload_name"] = status.last_name;
     out["last_index"] = std::to_string(status.last_index);
     out["last_success_time"] = time(status.last_success);
-    out["error"] = status.error;
+    out["error"] = error_of(status);
+    if (check_) check_->status(out);
     if (catalog_) catalog_->status(out);
     if (status.under_way) {
       out["under_way"]["bytes"] = status.under_way->bytes;
@@ -141,7 +145,8 @@ class AutoBackup final : public Part {
     if (!uploader_) return;
     const archive::Uploader::Status status = uploader_->status();
     pb::health::Job& job = *copy.mutable_backup();
-    job.set_error(status.error);
+    job.set_error(error_of(status));
+    if (check_) check_->describe(job);
     job.set_last_success_unix(metrics_->counter("uploader", "last_success_time").value());
     if (catalog_) catalog_->describe(job);
   }
@@ -149,9 +154,17 @@ class AutoBackup final : public Part {
   void stop() override {
     if (uploader_) uploader_->stop();
     if (catalog_) catalog_->stop();
+    if (check_) check_->stop();
   }
 
  private:
+  // The next backup may be a day away.
+  std::string error_of(const archive::Uploader::Status& status) const {
+    const auto& guard = uploader_->config().target.guard;
+    const std::optional<Error> refusal = guard && node_->view().leads() ? guard->refusal() : std::nullopt;
+    return refusal ? refusal->text() : status.error;
+  }
+
   void begin(archive::BackupConfig config, std::unique_ptr<archive::Storage> place, store::Store& store) {
     uploader_ = std::make_unique<archive::Uploader>(std::move(config), std::move(place), *clock_, *metrics_);
     uploader_->start(database_.emplace(*node_, store, *clock_, *databases_, info_->id));
@@ -161,10 +174,12 @@ class AutoBackup final : public Part {
   std::string file_;
   Clock* clock_ = nullptr;  // these from start() on
   Metrics* metrics_ = nullptr;
+  const config::Options* options_ = nullptr;
   database::Node* node_ = nullptr;
   const DatabaseInfo* info_ = nullptr;
   const hosting::Databases* databases_ = nullptr;
   std::optional<archive::BackupConfig> main_config_;  // only in the other databases
+  std::shared_ptr<restore::StorageCheck> check_;               // only in `main`
   std::optional<restore::CatalogArchiver> catalog_;            // only in `main`
   std::optional<ThisDatabase> database_;
   std::unique_ptr<archive::Uploader> uploader_;

@@ -100,7 +100,7 @@ class Init {
     if (change) RQ_CHECK(cluster_.commit(change->nodes, description));
     return change;
   }
-  Result<std::string> put_archive(const setup::Nodes& nodes);
+  Result<std::string> put_archive(const setup::Nodes& nodes, ClusterAge age);
   [[nodiscard]] std::string path(const std::string& name) const {
     return discovery::shell_word((std::filesystem::path(flags_.directory) / name).string());
   }
@@ -150,8 +150,8 @@ std::string Init::old_machine_steps(const setup::Change& change) const {
          " Erase its disk. If you cannot, see security.md in the manual, and run:\n" + command("-rotate ca,nodes");
 }
 
-Result<std::string> Init::put_archive(const setup::Nodes& nodes) {
-  RQ_TRY(const PackedArchive packed, pack_archive(flags_.history, cluster_));
+Result<std::string> Init::put_archive(const setup::Nodes& nodes, ClusterAge age) {
+  RQ_TRY(const PackedArchive packed, pack_archive(flags_.history, cluster_, age));
   RQ_CHECK(setup::set_archive(cluster_, nodes, packed.archive));
   return packed.steps;
 }
@@ -159,7 +159,7 @@ Result<std::string> Init::put_archive(const setup::Nodes& nodes) {
 Result<std::string> Init::create() {
   RQ_TRY(const std::vector<setup::Host> hosts, setup::parse_hosts(flags_.hosts));
   RQ_TRY(const setup::Change change, setup::create(cluster_, hosts, flags_.names));
-  RQ_TRY(std::string steps, flags_.history.empty() ? std::string() : put_archive(change.nodes));
+  RQ_TRY(std::string steps, flags_.history.empty() ? std::string() : put_archive(change.nodes, ClusterAge::New));
   RQ_CHECK(cluster_.commit(change.nodes, "-hosts"));
   steps += "Install and start the nodes, on machines that have the Debian package:\n" + install(change.nodes);
   steps += "Check the cluster:\n  ssh " + hosts.front().http.host +
@@ -175,7 +175,7 @@ Result<std::string> Init::create() {
 
 Result<std::string> Init::set_archive() {
   RQ_TRY(const setup::Nodes nodes, cluster_.read_nodes());
-  RQ_TRY(const std::string steps, put_archive(nodes));
+  RQ_TRY(const std::string steps, put_archive(nodes, ClusterAge::Existing));
   RQ_CHECK(cluster_.commit(nodes, "-history"));
   return "Wrote " + path(setup::kArchiveFile) + ".\n" + steps + install_all(nodes) +
          "Then restart the nodes one at a time.\n";

@@ -23,8 +23,8 @@ constexpr std::string_view kAgeKeyPrefix = "AGE-SECRET-KEY-";
 
 class ArchivePacker {
  public:
-  explicit ArchivePacker(const std::string& path)
-      : path_(std::filesystem::absolute(path)), parent_(path_.parent_path()) {}
+  ArchivePacker(const std::string& path, bool requires_sharing)
+      : path_(std::filesystem::absolute(path)), parent_(path_.parent_path()), requires_sharing_(requires_sharing) {}
 
   Result<PackedArchive> pack() {
     RQ_TRY(const std::string text, read(path_));
@@ -73,6 +73,7 @@ class ArchivePacker {
 
   Result<std::string> rewritten(const JsonValue& document) {
     JsonObject out;
+    bool is_directory = false, states_sharing = false;
     for (const JsonField& field : document.fields()) {
       JsonObject inner;
       for (const JsonField& member : field.value.fields()) {
@@ -81,7 +82,10 @@ class ArchivePacker {
       }
       RQ_TRY(const std::string value, field.value.is_object() ? inner.json() : packed_value(field));
       out.raw(field.name, value);
+      is_directory |= equal_but_case(field.name, "type") && field.value.text() == "file";
+      states_sharing |= equal_but_case(field.name, "shared");
     }
+    if (requires_sharing_ && is_directory && !states_sharing) out.raw("shared", "true");
     return out.json();
   }
 
@@ -110,6 +114,7 @@ class ArchivePacker {
   }
 
   const std::filesystem::path path_, parent_;
+  const bool requires_sharing_;
   io::PosixDisk disk_;
   std::set<std::string> unset_;
   std::string placeholder_;
@@ -134,8 +139,10 @@ Result<> check_keeps_keys(const setup::Archive& archive, const setup::ClusterDir
 
 }  // namespace
 
-Result<PackedArchive> pack_archive(const std::string& path, const setup::ClusterDirectory& directory) {
-  Result<PackedArchive> packed = ArchivePacker(path).pack();
+Result<PackedArchive> pack_archive(const std::string& path, const setup::ClusterDirectory& directory, ClusterAge age) {
+  RQ_TRY(const std::string present, directory.text_if_present(setup::kArchiveFile));
+  const bool requires_sharing = age == ClusterAge::New || JsonDocument(present)["shared"].as<bool>() == true;
+  Result<PackedArchive> packed = ArchivePacker(path, requires_sharing).pack();
   if (!packed) return fail(Errc::BadRequest, path + " is not valid for -history: " + packed.error().text());
   RQ_CHECK(check_keeps_keys(packed->archive, directory));
   if (!packed->steps.empty()) packed->steps.insert(0, "First, for the archive, on every machine:\n");

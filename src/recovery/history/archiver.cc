@@ -1,6 +1,7 @@
 #include "history/archiver.h"
 
 #include <algorithm>
+#include <future>
 
 #include "archive/locations.h"
 #include "base/backoff.h"
@@ -28,7 +29,8 @@ constexpr nanoseconds kTidyRetryMin = std::chrono::seconds(1), kTidyRetryMax = s
 constexpr nanoseconds kPackedStay = std::chrono::hours(1);
 constexpr std::uint64_t kLogGrowthMax = 32U << 20;
 constexpr nanoseconds kGapReportedFor = std::chrono::hours(24);  // nobody can repair it
-constexpr auto kLastWrites = milliseconds(500);
+constexpr auto kLastWrites = std::chrono::seconds(4);
+constexpr std::uint64_t kLastAttempts = 3;  // of a node that stops, or whose successor can continue
 
 Mark restorable_end(const Timeline& timeline) {
   const std::vector<Range> all = ranges(timeline);
@@ -67,15 +69,36 @@ std::unique_ptr<Archiver> Archiver::start(Options options, store::Store& store, 
   return self;
 }
 
+void Archiver::flush() {
+  if (!has_content()) return;
+  const Index index = log_.final_index();
+  std::unique_lock lock(mutex_);
+  // An upload that hangs has used up some of the time already, so the databases of a node do not each wait anew.
+  if (!flush_until_) {
+    flush_until_ = step_began_.value_or(clock_.now()) + kLastWrites;
+    failures_ = 0;
+  }
+  step_wanted_ = true;
+  changed_.notify_all();
+  while (finished_ < index && failures_ < kLastAttempts && clock_.now() < *flush_until_) changed_.wait_for(lock, kLook);
+}
+
+// The response to a write precedes the update of the indexes.
+void Archiver::await_last_entry() {
+  const auto applied = std::make_shared<std::promise<void>>();
+  const std::future<void> ended = applied->get_future();
+  store_.on_apply_thread([applied] { applied->set_value(); }, [applied](const Error&) { applied->set_value(); });
+  (void)ended.wait_for(kLastWrites);
+}
+
 void Archiver::stop() {
   if (writer_loop_.stopping()) return;
-  {
-    // When a database is dropped its followers close too, so sync() may find no quorum. The lease still allows a step.
-    const std::lock_guard lock(mutex_);
-    step_wanted_ = true;
-  }
-  changed_.notify_all();
-  (void)sync(Goal::Archived, clock_.now() + kLastWrites);
+  log_.refuse_markers();
+  if (log_.final_index()) await_last_entry();
+  flush();
+  const Index index = has_content() ? log_.final_index() : Index();
+  if (const std::lock_guard lock(mutex_); finished_ < index)
+    log::warn("history", "stopping although the last writes are not in the archive; only a later leader can add them");
   writer_loop_.request_stop();
   base_loop_.request_stop();
   {
@@ -225,7 +248,7 @@ void Archiver::write_segments() {
   Backoff retry(kRetryMin, kRetryMax);
   while (!stopping_) {
     const SteadyTime began = clock_.now();
-    if (!has_work()) {
+    if (!has_work() && !has_unfinished_term()) {
       writer.reset();
       std::unique_lock lock(mutex_);
       leading_ = current_ = false;
@@ -241,15 +264,40 @@ void Archiver::write_segments() {
       begin_leading();
       base_loop_.wake();
     }
+    const Index final = log_.final_index();
     const Result<bool> more = write_segment(*writer);
-    report(log_error_, "archive to " + options_.config.location(), more ? Result<>() : fail(more.error()));
+    if (note_step(more, final))
+      report(log_error_, "archive to " + options_.config.location(), more ? Result<>() : fail(more.error()));
     if (!more) {
-      pause(retry.next());
+      std::unique_lock lock(mutex_);
+      changed_.wait_for(lock, retry.next(),
+                        [this] { return stopping_ || (flush_until_ && failures_ < kLastAttempts); });
       continue;
     }
     retry.reset();
     if (!*more) await_next_segment(began + options_.config.interval);
   }
+}
+
+bool Archiver::has_unfinished_term() {
+  const Index final = has_content() ? log_.final_index() : Index();
+  const bool is_leader = store_.is_leader();  // but not ready, which may pass
+  const std::lock_guard lock(mutex_);
+  return finished_ < final && (!is_leader || flush_until_);
+}
+
+// `final`: as it was before the step. Returns whether the result is worth reporting.
+bool Archiver::note_step(const Result<bool>& more, Index final) {
+  const bool leads = log_.leads(), has_successor = !store_.is_leader() && store_.knows_leader();
+  const std::lock_guard lock(mutex_);
+  step_began_.reset();
+  failures_ = more ? 0 : failures_ + 1;
+  const bool gives_up = !more && !leads &&
+                        (is_interruption(more.error()) || (has_successor && failures_ >= kLastAttempts));
+  if ((more && !*more) || gives_up) finished_ = std::max(finished_, final);
+  changed_.notify_all();
+  // After a change of leader, both nodes write the next segment.
+  return more || (leads && (more.error().code != Errc::AlreadyExists || failures_ > 1));
 }
 
 // With a long interval, many writes make a segment due early: before their chains are forgotten or the backlog is full.
@@ -258,7 +306,7 @@ void Archiver::await_next_segment(SteadyTime due) {
   const std::uint64_t bytes_max = store_.log_bytes() + kLogGrowthMax;
   std::unique_lock lock(mutex_);
   while (!stopping_ && !step_wanted_ && !refresh_wanted_ && clock_.now() < due && store_.is_leader() &&
-         store_.applied().value < index_max && store_.log_bytes() < bytes_max)
+         store_.applied().value < index_max && store_.log_bytes() < bytes_max && !refusal())
     changed_.wait_for(lock, std::min<nanoseconds>(due - clock_.now(), 4 * kLook));
 }
 
@@ -280,6 +328,17 @@ void Archiver::begin_leading() {
   restorable_until_ms_ = oldest;
   log_error_ = base_error_ = tidy_error_ = "";
   files_at_ = {};
+  if (!flush_until_) failures_ = 0;
+}
+
+std::optional<Error> Archiver::refusal() const {
+  const auto& guard = options_.config.target.guard;
+  return guard ? guard->refusal() : std::nullopt;
+}
+
+Result<> Archiver::confirm_storage() {
+  const auto& guard = options_.config.target.guard;
+  return guard ? guard->confirm([this] { return stopping_.load(); }) : Result<>();
 }
 
 Result<bool> Archiver::write_segment(Writer& writer) {
@@ -289,12 +348,25 @@ Result<bool> Archiver::write_segment(Writer& writer) {
   {
     const std::lock_guard lock(mutex_);
     step_wanted_ = false;
+    step_began_ = clock_.now();
     if (checks_done_ < checks_wanted_) check = checks_wanted_;
     if (std::exchange(refresh_wanted_, false)) writer.refresh();
     if (reached(Goal::Restorable, applied)) restorable_until_ms_ = now;
   }
   const Index archived_before = writer.timeline() ? Index() : store_.keeper().archived();
-  Result<bool> more = step_and_check(writer, check != 0);
+  const TimelineId before = writer.timeline() ? writer.timeline()->id : TimelineId();
+  Result<> confirmed = confirm_storage();
+  Result<bool> more = confirmed ? step_and_check(writer, check != 0) : fail(confirmed.error());
+  // A timeline also begins if the volume vanishes during the step.
+  if (confirmed && writer.timeline() && writer.timeline()->id != before) confirmed = confirm_storage();
+  if (!confirmed) {
+    writer.refresh();
+    const std::lock_guard lock(mutex_);
+    if (timeline_ && refusal()) store_.keeper().set_archived(Index());  // what it has counted was not in the archive
+    timeline_.reset();
+    current_ = false;
+    return fail(confirmed.error());
+  }
   if (const std::optional<Timeline>& found = writer.timeline();
       found && !found->predecessor && archived_before && found->begin > archived_before) {
     log::warn("history", "the previous leader was archiving, but its timeline is not in " + options_.config.location() +
@@ -308,7 +380,7 @@ Result<bool> Archiver::write_segment(Writer& writer) {
   if (timeline_ && !missing_.damage.empty() && missing_.damage.front().base.timeline != timeline_->id) missing_ = {};
   attach_damage();
   if (more) checks_done_ = std::max(checks_done_, check);
-  current_ = more && !refresh_wanted_;
+  current_ = more && !refresh_wanted_ && store_.is_leader();
   changed_.notify_all();
   if (!timeline_) return more;
   // The next leader needs the last entry with a seed to recognize the timeline.
@@ -323,6 +395,7 @@ Result<bool> Archiver::write_segment(Writer& writer) {
 // Notices what others have done to the archive: when that is requested, and otherwise now and then.
 Result<bool> Archiver::step_and_check(Writer& writer, bool requested) {
   RQ_TRY(bool more, writer.step());
+  if (!requested && !log_.leads()) return more;
   const nanoseconds limit = options_.config.keep / 4;
   if (requested || clock_.now() >= others_at_) {
     RQ_TRY(const bool changed, writer.look_for_others());

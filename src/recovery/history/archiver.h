@@ -1,4 +1,6 @@
-// Archiver: keeps the history archive up to date while this node is the leader.
+// Archiver: keeps the history archive up to date while this node is the leader. When its leadership ends, it still
+// archives the writes that it has acknowledged, because there may be no next leader. It archives nothing to a storage
+// that the guard of the configuration refuses.
 //
 // Threads: `history` writes segments; `history-base` takes bases, packs and expires. Each has its own Storage, and
 // nothing that serves clients ever waits for them. Public functions may be called from any thread.
@@ -45,7 +47,11 @@ class Archiver {
   Archiver(const Archiver&) = delete;
   Archiver& operator=(const Archiver&) = delete;
   ~Archiver() { stop(); }
-  void stop();  // first archives the last writes, if that takes less than half a second; may be called twice
+  // For a shutdown: waits until the acknowledged writes are archived, which needs no other node. It gives up if the
+  // storage fails, and all calls together wait for at most four seconds.
+  void flush();
+  // After the store was interrupted: also flushes the write that was being applied. May be called twice.
+  void stop();
 
   struct Status {
     bool leader = false;  // the rest is empty on other nodes
@@ -82,8 +88,14 @@ class Archiver {
   void report(std::string& slot, const std::string& what, const Result<>& result);
   bool reached(Goal goal, Index index) const;
 
+  [[nodiscard]] std::optional<Error> refusal() const;
+  void await_last_entry();
+
   void write_segments();
+  bool has_unfinished_term();
   void begin_leading();
+  Result<> confirm_storage();
+  bool note_step(const Result<bool>& more, Index final);
   Result<bool> write_segment(Writer& writer);
   Result<bool> step_and_check(Writer& writer, bool requested);
   void await_next_segment(SteadyTime due);
@@ -121,6 +133,10 @@ class Archiver {
   std::uint64_t checks_wanted_ = 0, checks_done_ = 0;  // of the files, for sync()
   Inventory missing_;                                  // the last one of all files
   std::uint64_t inventories_ = 0;                      // how often it was set
+  Index finished_;                                     // the entries up to here are archived, or left to another leader
+  std::uint64_t failures_ = 0;                         // of the steps since the last that succeeded
+  std::optional<SteadyTime> step_began_;               // of the one in progress
+  std::optional<SteadyTime> flush_until_;              // from the first flush() on
   std::vector<Damage> unreadable_;                     // from note_damage()
   std::optional<Progress> base_upload_;
   // Each has one pass, until stop(). The writer wakes the other when this node first leads.

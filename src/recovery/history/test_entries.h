@@ -76,7 +76,7 @@ class VectorLog final : public Log {
   const raft::Entry& at(Index index) const { return entries_.at(index.value - 2); }
   void reseed(std::uint64_t seed) { rng_ = rq::test::SeededRng(seed); }
 
-  Result<Position> position() override { return Position{last(), last()}; }
+  Result<Position> position() override { return Position{last(), last(), leads}; }
   Index first() override { return first_index; }
   Result<std::vector<raft::Entry>> read(Index from, Index /*to*/, std::size_t /*bytes_max*/) override {
     if (from < first_index || from > last()) return fail(Errc::NotFound);
@@ -86,6 +86,7 @@ class VectorLog final : public Log {
   Result<Index> append_marker() override { return append({marker_proposal()}); }
 
   Term term{1};
+  bool leads = true;
   Index first_index{2};
   std::int64_t time_ms = kStartMs;
   std::uint64_t chain_of_all = 1;  // of the next entries, without `apply`

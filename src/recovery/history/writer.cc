@@ -90,6 +90,11 @@ Result<> Writer::attach() {
   RQ_TRY(const Log::Position position, log_.position());
   for (term_ = term_at(log_, position.applied);;) {
     RQ_TRY(const Catalog catalog, Reader(storage_).catalog());
+    // An earlier timeline may end within this log too, and must not be extended over the states of its successor.
+    const auto is_further = [&](const Timeline& timeline) {
+      return timeline.cluster == options_.cluster && timeline.tail.end.index > position.applied;
+    };
+    if (!position.leads && std::ranges::any_of(catalog.timelines, is_further)) return fail(Errc::NotLeader);
     listed_.clear();
     for (const Timeline& timeline : catalog.timelines) listed_.push_back(timeline.id);
     for (const Catalog::Unreadable& one : catalog.unreadable) listed_.push_back(one.id);

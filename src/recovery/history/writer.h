@@ -25,12 +25,13 @@ namespace rq::history {
 class Log {
  public:
   struct Position {
-    Index applied;    // the entries up to here are final
-    Index committed;  // the releases and skips that concern those entries are at or before this
+    Index applied;      // the entries up to here are final
+    Index committed;    // the releases and skips that concern those entries are at or before this
+    bool leads = true;  // false: this node knows that its leadership has ended
   };
 
   virtual ~Log() = default;
-  virtual Result<Position> position() = 0;  // Errc::NotLeader
+  virtual Result<Position> position() = 0;  // Errc::NotLeader: no entry is known to be final
   virtual Index first() = 0;
   // At least one entry. Errc::NotFound: the log does not contain `first`.
   virtual Result<std::vector<raft::Entry>> read(Index first, Index last, std::size_t bytes_max) = 0;

@@ -128,6 +128,24 @@ TEST_F(HistoryWriter, AReelectedLeaderContinuesTheSuccessorOfItsTimeline) {
   EXPECT_EQ(timeline().tail.end.index, log_.last());
 }
 
+TEST_F(HistoryWriter, AFormerLeaderFinishesItsTermUnlessASuccessorIsFurther) {
+  write(1);
+  log_.append({fixture::request_of("acknowledged")});
+  log_.leads = false;
+  writer_.refresh();
+  ASSERT_TRUE(writer_.step());
+  EXPECT_EQ(read_timeline().tail.end.index, log_.last());
+
+  log_.append({fixture::request_of("acknowledged")});
+  fixture::VectorLog later = log_;
+  later.leads = true;
+  later.term = later.term.next();
+  later.first_index = later.append_payload("");
+  ASSERT_TRUE(Writer(storage_, later, rng_, {.cluster = 1}).step());
+  writer_.refresh();
+  EXPECT_EQ(error_code(writer_.step()), Errc::NotLeader);
+}
+
 TEST_F(HistoryWriter, DoesNotContinueATimelineThatIsBeingForgotten) {
   MemoryStorage forgetting = interrupted(Call::Remove, "/log/", [this] {
     write(1);

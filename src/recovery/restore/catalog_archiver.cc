@@ -73,6 +73,12 @@ Result<> CatalogArchiver::sync(SteadyTime deadline, Look look) {
   return {};
 }
 
+bool CatalogArchiver::is_current() const {
+  const Versions wanted = present();
+  const std::lock_guard lock(mutex_);
+  return archived_.catalog >= wanted.catalog && archived_.users >= wanted.users;
+}
+
 void CatalogArchiver::describe(pb::health::Job& job) const {
   const std::lock_guard lock(mutex_);
   job.set_catalog_error(error_);
@@ -111,13 +117,20 @@ Pause CatalogArchiver::pass() {
   }
   if (changed || requested || clock.now() >= due_) {
     if (!changed || requested) stored_.reset();
-    const Result<> users = store_users(record);
-    Result<> outcome = catalog->version == 0 ? Result<>() : store_catalog(*catalog, seen_ms_);
-    if (outcome) outcome = users;
+    const Result<> outcome = store(*catalog, record);
     due_ = clock.now() + (outcome ? kCatalogRecheck : kCatalogRetry);
     note(seen_, seen_check_, outcome);
   }
   return kCatalogPoll;
+}
+
+// Like the backups themselves, their list is written even to the wrong storage.
+Result<> CatalogArchiver::store(const catalog::Catalog& catalog, const replica::MembershipRecord& record) {
+  const Result<> confirmed = options_.guard ? options_.guard->confirm([this] { return loop_.stopping(); }) : Result<>();
+  if (!confirmed && options_.backup_name.empty()) return confirmed;
+  const Result<> users = store_users(record);
+  if (catalog.version != 0) RQ_CHECK(store_catalog(catalog, seen_ms_));
+  return users ? confirmed : users;
 }
 
 Result<> CatalogArchiver::store_users(const replica::MembershipRecord& record) {

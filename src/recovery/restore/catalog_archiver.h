@@ -35,6 +35,7 @@ class CatalogArchiver {
     std::function<std::uint64_t(const replica::MembershipRecord&)> cluster;  // as the archive of `main` names it
     std::string backup_name;
     std::optional<std::chrono::nanoseconds> keep;  // of the databases' archives; nullopt: forever
+    std::shared_ptr<archive::StorageGuard> guard;  // may be null
   };
   CatalogArchiver(Options options, std::unique_ptr<archive::CatalogFiles> files, archive::UsersFiles users,
                   database::Node& node, store::Store& store, const catalog::Service& databases);
@@ -46,7 +47,8 @@ class CatalogArchiver {
   // Waits until the present catalog and users are archived. Errc::Timeout, with the cause; NotLeader; Canceled.
   enum class Look : std::uint8_t { No, Again };  // Again: also make sure that its file still exists
   Result<> sync(SteadyTime deadline, Look look);
-  void status(JsonTree& tree) const;  // adds "catalog" and "users", if the cluster has them
+  [[nodiscard]] bool is_current() const;  // whether they are archived; does not block
+  void status(JsonTree& tree) const;      // adds "catalog" and "users", if the cluster has them
   void describe(pb::health::Job& job) const;
 
  private:
@@ -61,6 +63,7 @@ class CatalogArchiver {
   };
   Versions present() const;
   Pause pass();
+  Result<> store(const catalog::Catalog& catalog, const replica::MembershipRecord& record);
   Result<> store_users(const replica::MembershipRecord& record);
   Result<> store_catalog(const catalog::Catalog& catalog, std::int64_t seen_ms);
   Result<Stored> survey(std::uint64_t cluster);

@@ -23,6 +23,7 @@
 #include "restore/origins.h"
 #include "restore/procedure.h"
 #include "restore/startup_check.h"
+#include "restore/storage_check.h"
 
 namespace rq::app {
 namespace {
@@ -89,6 +90,7 @@ class History final : public Part {
     info_ = &around.database;
     databases_ = &around.databases;
     options_ = &around.options;
+    program_ = &around.program;
     node_ = &around.node;
     metrics_ = &around.metrics;
     if (info_->is_main() && config_.target.type == "file" && !read_only_)
@@ -138,6 +140,7 @@ class History final : public Part {
     out["needs_timeline_id"] = status.needs_timeline_id;
     out["segments"] = archive.segments();
     out["bases"] = archive.bases();
+    if (check_) check_->status(out);
     if (catalog_) catalog_->status(out);
     if (verifier_) verifier_->status(out);
   }
@@ -149,23 +152,36 @@ class History final : public Part {
     const history::Archiver::Status status = archiver_->status();
     copy.mutable_history()->set_error(status.error);
     *copy.mutable_archive() = archive_in(status);
+    if (check_) check_->describe(*copy.mutable_history());
     if (catalog_) catalog_->describe(*copy.mutable_history());
     if (verifier_) verifier_->describe(copy);
   }
 
   std::string backlog(Index index, cluster::Handover /*handover*/) override {
-    return !archiver_ || archiver_->has_archived(index) ? "" : "recent writes are not in the history archive";
+    if (archiver_ && !archiver_->has_archived(index)) return "recent writes are not in the history archive";
+    return !catalog_ || catalog_->is_current() ? "" : "the list of databases or users is not in the history archive";
   }
 
   void stop() override {
     stopping_ = true;
     if (source_storage_) source_storage_->cancel();
     if (rebuild_) rebuild_->stop();
-    if (archiver_) archiver_->stop();
+    if (archiver_) {
+      const std::shared_ptr<void> pause = program_->pause_stop_limit();
+      archiver_->flush();  // while a new timeline can still commit its first entry
+    }
     if (catalog_) catalog_->stop();
+    if (restore_) restore_->join();
+  }
+
+  void flush() override {
+    if (archiver_) {
+      const std::shared_ptr<void> pause = program_->pause_stop_limit();
+      archiver_->stop();
+    }
     if (service_) service_->stop();
     if (verifier_) verifier_->join();
-    if (restore_) restore_->join();
+    if (check_) check_->stop();
   }
 
  private:
@@ -228,10 +244,12 @@ class History final : public Part {
     };
     const std::string release = "rqlited " + std::string(build_info().commit.substr(0, 12)) + " with SQLite " +
                                 sqlite3_libversion();
-    if (info_->is_main())
+    if (info_->is_main()) {
       RQ_CHECK(restore::check_destination(store, config_.location(), [config = config_] {
         return archive::open_storage(config, archive::Use::Write);
       }));
+      config_.target.guard = check_ = restore::StorageCheck::start(config_, *node_, *options_);
+    }
     const auto even_if_empty = [this] { return info_->is_main() && restore::has_more_than_main(*databases_, *node_); };
     // rebuild_ is set before the store starts, and so before the archiver has work.
     const auto found_others = [this] {
@@ -241,7 +259,7 @@ class History final : public Part {
                                          node_->clock());
     if (info_->is_main())
       catalog_ = std::make_unique<restore::CatalogArchiver>(
-          restore::CatalogArchiver::Options{"history", restore::timeline_cluster, "", config_.keep},
+          restore::CatalogArchiver::Options{"history", restore::timeline_cluster, "", config_.keep, check_},
           archive::open_catalog_files(config_), archive::UsersFiles(config_), *node_, store, *databases_);
     if (verify_interval_.count() > 0)
       verifier_ = std::make_unique<restore::Verifier>(
@@ -386,12 +404,14 @@ class History final : public Part {
   bool read_only_ = false;
   archive::HistoryConfig config_, source_config_;  // these three from prepare() on
   Wanted wanted_;                                  // by -history-restore
-  const config::Options* options_ = nullptr;       // these five from start() on
+  const config::Options* options_ = nullptr;       // these six from start() on
+  const hosting::Program* program_ = nullptr;
   const DatabaseInfo* info_ = nullptr;
   hosting::Databases* databases_ = nullptr;
   database::Node* node_ = nullptr;
   Metrics* metrics_ = nullptr;
   std::atomic<bool> stopping_{false};
+  std::shared_ptr<restore::StorageCheck> check_;  // only in `main`; the others have it as the guard of config_
   std::unique_ptr<history::Archiver> archiver_;
   std::unique_ptr<restore::CatalogArchiver> catalog_;  // only in `main`
   std::shared_ptr<restore::RestoreQueue> queue_ = std::make_shared<restore::RestoreQueue>();
