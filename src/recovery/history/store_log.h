@@ -26,7 +26,7 @@ class StoreLog final : public Log {
     const Index applied = store_.applied();
     const std::lock_guard lock(mutex_);
     if (led && store_.leader_term() == term) final_ = std::max(final_, applied);
-    return final_ = std::max(final_, std::min(store_.replica().acknowledged(), applied));
+    return final_ = std::max(final_, std::min(store_.acknowledged(), applied));
   }
   // The store applies no more entries, so a marker would never return.
   void refuse_markers() { refuses_markers_ = true; }

@@ -168,6 +168,7 @@ class Store {
   bool knows_leader() const { return static_cast<bool>(replica_->leader()); }
   bool may_serve_weak() const { return replica_->may_serve_weak(); }
   Index applied() const { return replica_->applied(); }
+  Index acknowledged() const { return replica_->acknowledged(); }
   replica::View raft_view() const { return replica_->view(); }
   executor::Status apply_status() const { return executor_->status(); }
   const replica::Stats& raft_stats() const { return replica_->stats(); }
