@@ -231,7 +231,12 @@ def test_the_log_names_users_and_abridges_imports():
         write(node, insert + ",".join(rows))
         brief = history(cluster, "log", "-match", "né321")
         assert brief.count("né321.") == brief.count("abridged") == 3 and "né499" not in brief, brief
-        assert "né499" not in history(cluster, "log", "-match", "insert")
+        # A program gets every match, and a terminal the first five statements.
+        assert len(re.findall(r"né[1-3]\d\d\.", history(cluster, "log", "-match", r"né[1-3]\d\d"))) == 3 * 300
+        assert history(cluster, "log", "-match", "^insert into orders.*'né").count("né499") == 3
+        search = f"{BINARY} history log -config cluster/history.json -match insert"
+        at_terminal = cluster.run("script", "--quiet", "--return", "--command", search, "/dev/null")
+        assert "né4." in at_terminal and "né499" not in at_terminal, at_terminal
         assert history(cluster, "log", "-match", "né321", "-full").count("né499") == 3
 
 

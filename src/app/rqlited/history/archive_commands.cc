@@ -1,5 +1,6 @@
 // history list, log and forget: the subcommands that replay nothing.
 #include <re2/re2.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <functional>
@@ -112,6 +113,7 @@ class LogPrinter {
     }
     RQ_TRY(const std::vector<history::Write> writes, history::writes_of(entry));
     const bool full = command_.flags.full || command_.flags.match.empty();
+    const Matches shown = ::isatty(STDOUT_FILENO) == 1 ? Matches::First : Matches::All;
     for (std::size_t i = 0; i < writes.size(); ++i) {
       const history::Write& write = writes[i];
       if (!is_wanted(write.request.author()) || !matches(write.request)) continue;
@@ -120,7 +122,7 @@ class LogPrinter {
         RQ_CHECK(line({}, history::json_members(write) + number));
         continue;
       }
-      for (const std::string& text : full ? full_lines(write) : brief_lines(write, pattern_))
+      for (const std::string& text : full ? full_lines(write) : brief_lines(write, pattern_, shown))
         RQ_CHECK(line(text + comments_on(writes, i), {}));
     }
     return {};

@@ -9,19 +9,26 @@ namespace {
 
 constexpr std::size_t kShortRequestBytes = 4096, kExcerptsMax = 5, kContextBytes = 120;
 
-// The beginning of the line, and the surroundings of its first match.
-std::string excerpt(const std::string& line, const RE2& pattern) {
+// The beginning of the line, and the surroundings of its first match or of all.
+std::string excerpt(const std::string& line, const RE2& pattern, Matches shown) {
   const auto boundary = [&line](std::size_t at) {  // between UTF-8 characters
     while (at < line.size() && (static_cast<unsigned char>(line[at]) & 0xc0U) == 0x80U) ++at;
     return std::min(at, line.size());
   };
+  std::size_t end = boundary(kContextBytes);  // of what `text` has
+  std::string text = line.substr(0, end);
   re2::StringPiece match;
-  const bool found = pattern.Match(line, 0, line.size(), RE2::UNANCHORED, &match, 1);
-  const std::size_t at = found ? static_cast<std::size_t>(match.data() - line.data()) : 0;
-  const std::size_t begin = at > 2 * kContextBytes ? boundary(at - kContextBytes) : 0;
-  const std::size_t end = boundary(at + (2 * kContextBytes));
-  return (begin > 0 ? line.substr(0, boundary(kContextBytes)) + " ... " : "") + line.substr(begin, end - begin) +
-         (end < line.size() ? " ..." : "");
+  for (std::size_t from = 0;
+       from < line.size() && pattern.Match(line, from, line.size(), RE2::UNANCHORED, &match, 1);) {
+    const auto at = static_cast<std::size_t>(match.data() - line.data());
+    const std::size_t begin = at > end + kContextBytes ? boundary(at - kContextBytes) : end;
+    const std::size_t until = boundary(at + (shown == Matches::All ? match.size() : 0) + (2 * kContextBytes));
+    if (until > end) text.append(begin > end ? " ... " : "").append(line, begin, until - begin);
+    end = std::max(end, until);
+    if (shown == Matches::First) break;
+    from = boundary(at + std::max<std::size_t>(match.size(), 1));
+  }
+  return end < line.size() ? text + " ..." : text;
 }
 
 }  // namespace
@@ -39,15 +46,20 @@ std::vector<std::string> full_lines(const history::Write& write) {
   return lines;
 }
 
-std::vector<std::string> brief_lines(const history::Write& write, const RE2& pattern) {
+std::vector<std::string> brief_lines(const history::Write& write, const RE2& pattern, Matches shown) {
   std::size_t bytes = 0, count = 0, matches = 0;
   for (const pb::Statement& statement : write.request.statements()) bytes += statement.ByteSizeLong();
   if (bytes <= kShortRequestBytes) return full_lines(write);
   std::vector<std::string> lines;
+  bool omits = false;
   const auto consider = [&](std::string_view sql, const std::string& line) {
     ++count;
-    if (!sql_matches(sql, pattern) && !RE2::PartialMatch(line, pattern)) return;
-    if (++matches <= kExcerptsMax) lines.push_back(excerpt(line, pattern));
+    const std::size_t before = lines.size();
+    const bool is_match = sql_matches(sql, pattern) || RE2::PartialMatch(line, pattern);
+    if (is_match && (++matches <= kExcerptsMax || shown == Matches::All))
+      lines.push_back(shown == Matches::All && line.size() <= kShortRequestBytes ? line
+                                                                                 : excerpt(line, pattern, shown));
+    omits = omits || lines.size() == before || lines.back() != line;
   };
   for (const pb::Statement& statement : write.request.statements()) {
     if (!statement.parameters().empty() || !statement.packed_parameters().empty()) {
@@ -57,6 +69,7 @@ std::vector<std::string> brief_lines(const history::Write& write, const RE2& pat
     for (const session::Statement& part : session::split(statement.sql()))
       consider(part.facts.text, history::printable(part.facts.text));
   }
+  if (!omits || matches == 0) return full_lines(write);  // the latter: the match spans statements
   lines.push_back("-- abridged: " + std::to_string(count) + (count == 1 ? " statement" : " statements") +
                   (pattern.pattern().empty() ? "" : ", " + std::to_string(matches) + " matching") +
                   "; `history log -full` prints everything");

@@ -17,9 +17,10 @@ bool sql_matches(std::string_view sql, const RE2& pattern);
 
 // One line for each statement.
 std::vector<std::string> full_lines(const history::Write& write);
-// The same for a short request. Of a long one, such as an import, only excerpts of the first statements that match,
-// and a line that says so.
-std::vector<std::string> brief_lines(const history::Write& write, const RE2& pattern);
+// The same for a short request. Of a long one, such as an import, only the statements that match, and a line that says
+// so. First, for a terminal: excerpts of five statements. All: every statement, or of a long one every match.
+enum class Matches : bool { First, All };
+std::vector<std::string> brief_lines(const history::Write& write, const RE2& pattern, Matches shown = Matches::First);
 
 // Comments for the end of a line, or nothing.
 std::string author_comment(const pb::Author& author);
