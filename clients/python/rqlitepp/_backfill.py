@@ -1,23 +1,26 @@
 """Updates or deletes the rows of a large table in short batches, so that other writes can run in between."""
 
 import time
+import warnings
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
+from ._backfill_rules import ROWID, SCHEMA_QUERY, Schema, has_bare_or, plan
 from ._cluster import Patience
 from ._connection import Connection
-from ._definition import _terms, quoted
+from ._definition import quoted
 from ._errors import Error, OutcomeUnknown, ProgrammingError
-from ._migration import execute, query, stored_table
+from ._migration import execute, query
 from ._statement import _tokens, _unquoted, examine
 
 _BATCH_SECONDS = 0.05
 # The maximum limits the first batch that has work after a range in which no row matched.
 _ROWS_FIRST, _ROWS_MAX = 100, 20_000
+_LOWEST, _HIGHEST = -(2**63), 2**63 - 1
 
 
 class BackfillProgress(NamedTuple):
-    first: int  # this rowid and those up to `last` remain
+    first: int  # this key and those up to `last` remain
     last: int
     changed: int  # rows, since the call began
 
@@ -31,26 +34,33 @@ def backfill(
     first: int | None = None,
     last: int | None = None,
     progress: Callable[[BackfillProgress], object] | None = None,
+    unchecked: bool = False,
 ) -> int:
-    """Runs `sql`, which contains `rowid BETWEEN :first AND :last`, for consecutive ranges of the rowids of `table`, and
-    returns the number of changed rows. `first` and `last` default to the table's present bounds.
+    """Runs `sql`, which contains `KEY BETWEEN :first AND :last`, for consecutive ranges of that key of `table`, and
+    returns the number of changed rows. The key is the rowid or a column of integers. `first` and `last` default to its
+    present bounds.
 
     Each batch commits on its own, exactly once, and then `progress` is called. An exception has a note that says how
-    to resume. The statement must not change rowids or depend on other rows of its table."""
+    to resume. If batches might change other rows than the whole statement, it runs as one batch after a
+    RuntimeWarning, unless `unchecked` is set."""
     parameters = parameters or {}
     _check(connection, table, sql, parameters)
+    key, obstacle = _plan(connection, table, sql)
     table = quoted(table)
-    [(lowest, highest)] = query(
-        connection, f"SELECT (SELECT min(rowid) FROM {table}), (SELECT max(rowid) FROM {table})"
-    )
+    if whole := bool(obstacle) and not unchecked:
+        message = f"backfill() runs this statement as one batch, because {obstacle}; unchecked=True splits it anyway"
+        warnings.warn(message, RuntimeWarning, stacklevel=2)
+    bounds = f"SELECT (SELECT min({key}) FROM {table}), (SELECT max({key}) FROM {table})"
+    [(lowest, highest)] = [(_LOWEST, _HIGHEST)] if whole else query(connection, bounds)
     if lowest is None:
         return 0
     at = BackfillProgress(lowest if first is None else first, highest if last is None else last, 0)
-    find_end = f"SELECT rowid FROM {table} WHERE rowid BETWEEN ? AND ? ORDER BY rowid LIMIT 1 OFFSET ?"
+    find_end = f"SELECT CAST({key} AS INTEGER) FROM {table} WHERE {key} BETWEEN ? AND ? ORDER BY {key} LIMIT 1 OFFSET ?"
     size, end = _ROWS_FIRST, at.first - 1
     try:
         while at.first <= at.last:
-            [(end,)] = query(connection, find_end, at.first, at.last, size - 1) or [(at.last,)]
+            boundary = [] if whole else query(connection, find_end, at.first, at.last, size - 1)
+            [(end,)] = boundary or [(at.last,)]
             changed, seconds = _write(connection, sql, {**parameters, "first": at.first, "last": end})
             at = BackfillProgress(end + 1, at.last, at.changed + changed)
             if progress:
@@ -62,7 +72,8 @@ def backfill(
             size = min(max(round(size * factor), 1), _ROWS_MAX)
     except BaseException as error:
         if end >= at.first and (isinstance(error, OutcomeUnknown) or not isinstance(error, Error)):
-            error.add_note(f"Check the rowids {at.first} to {end}: if that batch has committed, use first={end + 1}.")
+            keys = "rowids" if key == "rowid" else "keys"
+            error.add_note(f"Check the {keys} {at.first} to {end}: if that batch has committed, use first={end + 1}.")
         error.add_note(f"To resume the backfill, pass first={at.first}, last={at.last}.")
         raise
     return at.changed
@@ -80,12 +91,25 @@ def _check(connection: Connection, table: str, sql: str, parameters: Mapping[str
         raise ProgrammingError("backfill() supplies :first and :last; give your parameters other names")
     if _unquoted(quoted(table)) not in map(_unquoted, _tokens(sql)):
         raise ProgrammingError(f"the statement of backfill() does not use the table {table}")
-    terms = [term.strip().upper() for term in _terms(sql)]
-    if "WHERE" in terms and "OR" in terms[terms.index("WHERE") :]:
+    if has_bare_or(sql):
         raise ProgrammingError("put the conditions with OR in parentheses, or every batch would change their rows")
-    column = stored_table(connection, table).column("rowid")
-    if column and not (column.type.upper() == "INTEGER" and column.clause("PRIMARY")):
+
+
+def _plan(connection: Connection, table: str, sql: str) -> tuple[str, str]:
+    """The key of the range as SQL, and why the statement cannot be split, if it cannot."""
+    schema = Schema(table, query(connection, SCHEMA_QUERY, table))
+    if schema.texts("column", ROWID) not in ([], ["rowid"]):
         raise ProgrammingError(f"backfill() cannot use the rowids of {table}, because a column has the name rowid")
+    key, obstacle = plan(sql, schema)
+    key = "rowid" if key == ROWID else quoted(key)
+    # This also fails if the table is missing, or has no rowids.
+    condition = "0" if key == "rowid" else f"typeof({key}) NOT IN ('integer', 'null')"
+    if query(connection, f"SELECT {key} FROM {quoted(table)} WHERE {condition} LIMIT 1"):
+        raise ProgrammingError(
+            f"backfill() cannot use ranges of {key}, because it has values that are not integers; "
+            "write rowid BETWEEN :first AND :last"
+        )
+    return key, obstacle
 
 
 def _write(connection: Connection, sql: str, parameters: Mapping[str, Any]) -> tuple[int, float]:
