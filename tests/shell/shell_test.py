@@ -720,7 +720,7 @@ class Import(ShellTest):
                 }
             ]
         }
-        return self.server({"/db/query": columns, "/db/execute": {"results": [{}]}})
+        return self.server({"/db/query": columns, "/db/execute": {"results": [{"rows_affected": 1}]}})
 
     @staticmethod
     def bodies(server):

@@ -156,6 +156,10 @@ Result<Connection::Reply> Connection::try_atomically(const std::string& statemen
     const Result<Reply> undone = run_in_session(R"("ROLLBACK TO shell","RELEASE shell")", "", options);
     if (!undone || has_error(*undone)) roll_back();
   }
+  if (!options.brief && !has_error(reply) && reply.elements.size() >= 2) {  // the results of the savepoint
+    reply.elements.pop_back();
+    reply.elements.erase(reply.elements.begin());
+  }
   for (Element& element : reply.elements) element.text -= std::min<std::size_t>(element.text, 1);
   return reply;
 }

@@ -5,6 +5,7 @@
 #include "shell/confirm.h"
 #include "shell/database_mentions.h"
 #include "shell/database_options.h"
+#include "shell/effect.h"
 #include "shell/options.h"
 #include "shell/session.h"
 
@@ -35,10 +36,12 @@ std::vector<std::string> Session::database_names() {
 }
 
 std::optional<web::Response> Session::request_databases(web::Request request, std::string_view permission) {
+  const bool changes = request.method != "GET";
   Result<web::Response> response = client_.send_to_cluster(std::move(request));
-  if (!response) return error(response.error()), std::nullopt;
-  if (response->status == 200 || response->status == 201) return *std::move(response);
-  if (response->status == 401)
+  if (response && (response->status == 200 || response->status == 201)) return *std::move(response);
+  if (!response)
+    error(response.error());
+  else if (response->status == 401)
     error("unauthorized: this command requires a user with the " + std::string(permission) + " permission", 2);
   else if (response->status == 404 && !lacks_database(response->body))
     error(kNoSupport, 2);
@@ -46,6 +49,8 @@ std::optional<web::Response> Session::request_databases(web::Request request, st
     error(trimmed(response->body));
   else
     error(status_problem(*response, StatusForm::Plain), 2);
+  if (changes && (response ? effect_of(*response) : response.error().effect) != WriteEffect::None)
+    note("the change may have been made: check .databases before you repeat it");
   return std::nullopt;
 }
 

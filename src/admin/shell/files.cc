@@ -137,13 +137,15 @@ Result<std::size_t> FileSource::read(char* into, std::size_t size) {
 
 Result<std::unique_ptr<WholeFile>> WholeFile::create(const std::string& path) {
   struct stat info {};
-  if (::stat(path.c_str(), &info) == 0 && !S_ISREG(info.st_mode)) {
+  const bool exists = ::stat(path.c_str(), &info) == 0;
+  if (exists && !S_ISREG(info.st_mode)) {
     const int fd = ::open(path.c_str(), O_WRONLY | O_CLOEXEC);
     if (fd < 0) return fail(Errc::Io, open_problem(path, errno));
     return std::unique_ptr<WholeFile>(new WholeFile(fd, path, {}));
   }
   const std::string temporary = path + ".part-" + std::to_string(::getpid());
-  const int fd = ::open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+  const mode_t mode = exists ? (info.st_mode | 0600U) & 0644U : 0644U;  // a private file stays private
+  const int fd = ::open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
   if (fd < 0) return fail(Errc::Io, open_problem(path, errno));
   return std::unique_ptr<WholeFile>(new WholeFile(fd, path, temporary));
 }

@@ -162,6 +162,7 @@ class Session::CsvImport {
   TextInput& input_;
   const bool in_transaction_;  // the import is part of an open transaction
   std::optional<Error> lost_;  // why that transaction ended during the import
+  std::optional<std::uint64_t> inserted_;  // as SQLite has counted the rows
   CsvDialect dialect_;
   Importer::Target target_;
   std::vector<std::string> existing_;  // columns of the table
@@ -348,6 +349,9 @@ void Session::CsvImport::load() {
   }
   for (const std::string& text : rows.notes()) note(text);
   for (const std::string& text : values.notes()) note(text);
+  if (target_.exists && inserted_ && *inserted_ < importer.rows())
+    note("only " + std::to_string(*inserted_) +
+         " of the rows were inserted as they are: an ON CONFLICT clause or a trigger skipped or handled the others");
   session_.put(std::to_string(importer.rows()) + (importer.rows() == 1 ? " row imported\n" : " rows imported\n"));
 }
 
@@ -374,7 +378,7 @@ Result<AnswerError> Session::CsvImport::send(const InterruptsLater& interrupts, 
   interrupts.request_begins();
   const auto reply = session_.connection_.run_atomically(
       wanted.body, {.parameters = session_.may_lag() ? "&raft_index=" : "",
-                    .brief = true,
+                    .brief = wanted.repeatable,
                     .repeatable = wanted.repeatable,
                     .patience = wanted.patient ? Client::Patience::Endless : Client::Patience::Whole});
   interrupts.request_ended();
@@ -383,6 +387,12 @@ Result<AnswerError> Session::CsvImport::send(const InterruptsLater& interrupts, 
     session_.written_ = std::max(session_.written_, reply->raft_index);
     const auto failed = std::ranges::find_if(reply->elements, [](const auto& one) { return one.result.has("error"); });
     if (failed != reply->elements.end()) wrong = {failed->result["error"].text(), failed->text};
+    if (!wrong && !wanted.repeatable) {
+      inserted_ = 0;
+      for (const Connection::Element& element : reply->elements)
+        if (!wanted.patient || element.text == 0)  // the DROP of the staging table repeats the count before it
+          *inserted_ += to_number<std::uint64_t>(element.result["rows_affected"].text()).value_or(0);
+    }
   }
   if (in_transaction_ && !session_.connection_.in_transaction()) {
     session_.notice_lost_transaction();

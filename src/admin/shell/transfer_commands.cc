@@ -90,6 +90,18 @@ bool take_option(std::string& argument, const std::string& option) {
   return true;
 }
 
+// Of a list with commas. The server skips them silently. Empty also if the user may not query.
+std::vector<std::string> missing_tables(Client& client, std::string_view list) {
+  const auto response = client.look("db/query?q=" + query_escaped("SELECT name FROM sqlite_master WHERE type='table'"));
+  const std::vector<Json> results = Json::parse(response ? response->body : "").value_or(Json()).take("results");
+  if (results.empty() || !results[0].has("columns")) return {};
+  const std::vector<std::string_view> wanted = list_items(list, "");
+  std::vector<std::string> missing(wanted.begin(), wanted.end());
+  for (const Json& row : results[0]["values"].elements())
+    for (const Json& name : row.elements()) std::erase(missing, name.text());
+  return missing;
+}
+
 std::string restore_problem(const Json& result, const std::string& path) {
   if (!result.has("line")) return result["error"].text();
   return result["error"].text() + "\n  " + path + ", line " + result["line"].text() +
@@ -178,7 +190,11 @@ void Session::run_dump(const std::string& argument) {
     rest = comma == std::string_view::npos ? std::string_view() : rest.substr(comma + 1);
   }
   const std::string target = "db/backup?fmt=sql" + (tables.empty() ? "" : "&tables=" + query_escaped(tables));
-  if (download(target, argument.substr(0, blank), "dump")) print("SQL text file written successfully\n");
+  if (!download(target, argument.substr(0, blank), "dump")) return;
+  print("SQL text file written successfully\n");
+  if (!tables.empty() && settings_.style != Style::Piped)
+    for (const std::string& name : missing_tables(client_, tables))
+      warn("the dump lacks \"" + name + "\", because no table has exactly this name. Separate tables with commas");
 }
 
 void Session::run_restore(const std::string& argument) {
