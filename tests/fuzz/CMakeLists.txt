@@ -1,6 +1,6 @@
 # Fuzz targets. RQ_FUZZ (preset `fuzz`, clang): one libFuzzer program for each. Else: a replay of the corpora.
 set(libraries rq_http rq_sql rq_transport rq_replica rq_wal rq_ledger rq_executor rq_auth rq_config rq_test_support
-  rq_cluster_pb rq_text rq_hrana rq_history rq_net)
+  rq_cluster_pb rq_text rq_hrana rq_history rq_net rq_shell)
 set(sources requests.cc peers.cc files.cc texts.cc history.cc)
 add_library(fuzz_targets STATIC ${sources})
 target_compile_options(fuzz_targets PRIVATE ${RQ_WARNINGS})

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/go_text.h"
 #include "fuzz/targets.h"
+#include "shell/backfill_rules.h"
 #include "text/decoder.h"
 #include "text/line_ends.h"
 #include "text/unpack.h"
@@ -48,6 +49,8 @@ void texts(std::string_view input) {
   const std::size_t size = text.size();
   text::end_comments(text);
   RQ_ASSERT(text.size() == size);
+  // The same text as the statement of .backfill, as a view and as a trigger.
+  RQ_ASSERT(!shell::plan_backfill("t", text, {{"view", "v", text}, {"trigger", "t", text}}).key.empty());
 }
 
 }  // namespace rq::fuzz

@@ -5,25 +5,31 @@
 
 #include "base/strings.h"
 #include "session/script.h"
+#include "shell/statement.h"
 #include "sql/tokens.h"
 
 namespace rq::shell {
 namespace {
 
 tl::unexpected<Error> backfill_usage(const std::string& problem) {
-  return fail(Errc::BadRequest, problem +
-                                    "\nusage: .backfill [--from ROWID] [--to ROWID] [--rows N] TABLE STATEMENT\n"
-                                    "example: .backfill t UPDATE t SET n = 0 WHERE rowid BETWEEN :first AND :last");
+  return fail(Errc::BadRequest,
+              problem +
+                  "\nusage: .backfill [--from KEY] [--to KEY] [--rows N] [--unchecked] TABLE STATEMENT\n"
+                  "example: .backfill t UPDATE t SET n = 0 WHERE rowid BETWEEN :first AND :last");
 }
 
 Result<> take_backfill_options(std::string_view& rest, BackfillArguments& arguments) {
   const auto take_word = [&rest] {
-    const std::string_view word = rest.substr(0, rest.find_first_of(" \t="));
+    const std::string_view word = rest.substr(0, rest.find_first_of(" \t\r\n="));
     rest = trimmed(rest.substr(std::min(word.size() + 1, rest.size())));
     return std::string(word);
   };
   for (rest = trimmed(rest); rest.starts_with('-');) {
     const std::string option = take_word();
+    if (option == "--unchecked") {
+      arguments.unchecked = true;
+      continue;
+    }
     if (option != "--from" && option != "--to" && option != "--rows") return backfill_usage("unknown option " + option);
     const std::optional<std::int64_t> value = to_number<std::int64_t>(take_word());
     if (!value) return backfill_usage(option + " needs an integer");
@@ -36,10 +42,30 @@ Result<> take_backfill_options(std::string_view& rest, BackfillArguments& argume
   return {};
 }
 
+// Leaves the statement in `rest`.
+Result<> take_table_and_options(std::string_view& rest, BackfillArguments& arguments) {
+  RQ_CHECK(take_backfill_options(rest, arguments));
+  sql::TokenCursor tokens(rest);
+  rest.remove_prefix(tokens.end());
+  arguments.table = tokens.take_name().value_or("");
+  // A comment may precede a statement that begins on a later line.
+  for (rest = trimmed(rest); rest.starts_with("-- ");)
+    rest = trimmed(rest.substr(std::min(rest.find('\n'), rest.size())));
+  return take_backfill_options(rest, arguments);
+}
+
 // An option after the statement would be a comment, and a resumed run would start again at the first row.
-bool has_line_comment(std::string_view statement) {
-  for (std::size_t at = 0; at < statement.size(); sql::next_token(statement, at))
-    if (statement.substr(at, sql::skip_blank(statement, at) - at).find("--") != std::string_view::npos) return true;
+bool has_option_as_comment(std::string_view statement) {
+  for (std::size_t at = 0; at < statement.size(); sql::next_token(statement, at)) {
+    const std::string_view gap = statement.substr(at, sql::skip_blank(statement, at) - at);
+    for (std::size_t dashes = gap.find("--"); dashes != std::string_view::npos; dashes = gap.find("--", dashes + 2)) {
+      const std::string_view line = gap.substr(dashes, gap.find('\n', dashes) - dashes);
+      const bool follows_code = gap.find('\n') > dashes;
+      if (follows_code ? line.size() > 2 && sql::is_name(line[2])
+                       : is_wrapped_option(line, "--from --to --rows --unchecked"))
+        return true;
+    }
+  }
   return false;
 }
 
@@ -76,11 +102,7 @@ Result<> check_batch_condition(const BackfillArguments& arguments) {
 
 Result<BackfillArguments> parse_backfill(std::string_view argument) {
   BackfillArguments arguments;
-  RQ_CHECK(take_backfill_options(argument, arguments));
-  sql::TokenCursor tokens(argument);
-  argument.remove_prefix(tokens.end());
-  arguments.table = tokens.take_name().value_or("");
-  RQ_CHECK(take_backfill_options(argument, arguments));
+  RQ_CHECK(take_table_and_options(argument, arguments));
   arguments.statement = argument;
 
   using sql::Verb;
@@ -90,9 +112,20 @@ Result<BackfillArguments> parse_backfill(std::string_view argument) {
   if (verb != Verb::Update && verb != Verb::Delete && verb != Verb::Insert && verb != Verb::Replace &&
       verb != Verb::With)
     return backfill_usage("expected a table, and one UPDATE, DELETE or INSERT without quotes around it");
-  if (has_line_comment(argument)) return backfill_usage("put options before the statement, and remove -- comments");
+  if (has_option_as_comment(argument))
+    return backfill_usage("put options before the statement, and a space after the -- of a comment");
   RQ_CHECK(check_batch_condition(arguments));
   return arguments;
+}
+
+std::optional<std::string_view> backfill_statement(std::string_view text) {
+  constexpr std::string_view kCommand = ".backfill";
+  text = trimmed(text);
+  if (!equal_but_case(text.substr(0, text.find_first_of(" \t\r\n")), kCommand)) return std::nullopt;
+  text.remove_prefix(kCommand.size());
+  BackfillArguments arguments;
+  if (!take_table_and_options(text, arguments) || arguments.table.empty()) return std::nullopt;
+  return text;
 }
 
 void BatchSize::adjust(std::chrono::nanoseconds elapsed) {

@@ -7,6 +7,7 @@
 #include "base/strings.h"
 #include "base/json_writer.h"
 #include "shell/backfill.h"
+#include "shell/backfill_rules.h"
 #include "shell/effect.h"
 #include "shell/files.h"
 #include "shell/session.h"
@@ -20,11 +21,26 @@ class Backfill {
   Backfill(Connection& connection, BackfillArguments arguments)
       : connection_(connection), arguments_(std::move(arguments)), next_(arguments_.from), end_(arguments_.to) {}
 
+  // Finds the key of the range. Returns why the statement will run as one batch, or an empty text.
+  Result<std::string> plan() {
+    RQ_TRY(const std::vector<Json> rows, read_rows(with_table(backfill_schema_query())));
+    std::vector<SchemaFact> facts;
+    for (const Json& row : rows)
+      if (const std::vector<Json>& values = row.elements(); values.size() == 3)
+        facts.push_back({.kind = values[0].text(), .name = values[1].text(), .text = values[2].text()});
+    const BackfillPlan plan = plan_backfill(arguments_.table, arguments_.statement, std::move(facts));
+    if (plan.key != kRowid) key_ = sql::quoted_name(plan.key);
+    RQ_CHECK(check_table());
+    whole_ = !plan.obstacle.empty() && !arguments_.unchecked;
+    return whole_ ? plan.obstacle : std::string();
+  }
+
   // Fixes the range, so that concurrent inserts cannot prolong the run. False: it has no rows.
   Result<bool> start() {
-    RQ_CHECK(check_table());
-    RQ_TRY(const std::optional<std::int64_t> first, find_rowid("LIMIT 1"));
-    RQ_TRY(const std::optional<std::int64_t> last, find_rowid("DESC LIMIT 1"));
+    first_ = next_;
+    if (whole_) return next_ <= end_;
+    RQ_TRY(const std::optional<std::int64_t> first, find_key("LIMIT 1"));
+    RQ_TRY(const std::optional<std::int64_t> last, find_key("DESC LIMIT 1"));
     if (!first || !last || *first > *last) return false;
     first_ = next_ = *first;
     end_ = *last;
@@ -34,7 +50,10 @@ class Backfill {
   // False: it was the last one.
   Result<bool> run_batch() {
     const std::int64_t rows = arguments_.rows.value_or(size_.rows());
-    RQ_TRY(const std::optional<std::int64_t> boundary, find_rowid("LIMIT 1 OFFSET " + std::to_string(rows - 1)));
+    std::optional<std::int64_t> boundary;
+    if (!whole_) {
+      RQ_TRY(boundary, find_key("LIMIT 1 OFFSET " + std::to_string(rows - 1)));
+    }
     if (interrupted()) return fail_without_effect(Errc::Canceled, "interrupted");
     batch_end_ = boundary.value_or(end_);
     const std::string statement = "[" + json_string(arguments_.statement) + R"(,{"first":)" + std::to_string(next_) +
@@ -58,49 +77,67 @@ class Backfill {
   }
 
   [[nodiscard]] std::string progress() const {
-    const auto distance = [this](std::int64_t rowid) {
-      return static_cast<double>(rowid) - static_cast<double>(first_);
-    };
-    return "backfill: rowid " + std::to_string(next_) + " of " + std::to_string(end_) + ", " +
+    if (whole_) return "backfill: one batch";
+    const auto distance = [this](std::int64_t key) { return static_cast<double>(key) - static_cast<double>(first_); };
+    return "backfill: " + key_ + " " + std::to_string(next_) + " of " + std::to_string(end_) + ", " +
            std::to_string(static_cast<int>(100 * distance(next_) / (distance(end_) + 1))) + "%, " + summary();
   }
 
   // After run_batch() has failed with this effect.
   [[nodiscard]] std::string how_to_resume(WriteEffect effect) const {
     if (effect == WriteEffect::None) return "To resume: " + command_from(next_);
-    return "The outcome of the batch with rowids " + std::to_string(next_) + " to " + std::to_string(batch_end_) +
+    return "The outcome of the batch with " + std::string(key_ == kRowid ? "rowids " : "keys ") +
+           std::to_string(next_) + " to " + std::to_string(batch_end_) +
            " is unknown, so check those rows.\nIf they are unchanged: " + command_from(next_) +
            "\nOtherwise: " + (batch_end_ == end_ ? "the backfill is complete" : command_from(batch_end_ + 1));
   }
 
  private:
-  [[nodiscard]] std::string command_from(std::int64_t rowid) const {
-    return ".backfill --from " + std::to_string(rowid) + " --to " + std::to_string(end_) +
-           (arguments_.rows ? " --rows " + std::to_string(*arguments_.rows) : "") + " " +
-           sql::quoted_name(arguments_.table) + " " + arguments_.statement;
+  [[nodiscard]] std::string command_from(std::int64_t key) const {
+    return ".backfill --from " + std::to_string(key) + " --to " + std::to_string(end_) +
+           (arguments_.rows ? " --rows " + std::to_string(*arguments_.rows) : "") +
+           (arguments_.unchecked ? " --unchecked " : " ") + sql::quoted_name(arguments_.table) + " " +
+           on_one_line(arguments_.statement);
   }
 
   Result<> check_table() {
     // A primary key without an index is the rowid itself.
-    const std::string query =
-        "SELECT 1 FROM pragma_table_list(?1) WHERE wr OR type = 'view' UNION ALL "
-        "SELECT 1 FROM pragma_table_xinfo(?1) WHERE lower(name) = 'rowid' "
-        "AND (pk = 0 OR EXISTS (SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk'))";
-    RQ_TRY(const auto unsuitable, read_number("[" + json_string(query) + "," + json_string(arguments_.table) + "]"));
-    if (!unsuitable) return {};
-    return fail(Errc::BadRequest, "cannot backfill " + arguments_.table +
-                                      ", because it is a view, is WITHOUT ROWID or has another column named rowid");
+    const std::string query = "SELECT 1 FROM pragma_table_list(?1) WHERE type = 'view' " +
+                              std::string(key_ == kRowid ? "OR wr " : "") +
+                              "UNION ALL SELECT 1 FROM pragma_table_xinfo(?1) WHERE lower(name) = 'rowid' "
+                              "AND (pk = 0 OR EXISTS (SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk'))";
+    RQ_TRY(const auto unsuitable, read_number(with_table(query)));
+    if (unsuitable)
+      return fail(Errc::BadRequest, "cannot backfill " + arguments_.table +
+                                        " by rowid, because it is a view, is WITHOUT ROWID or has another column named "
+                                        "rowid");
+    // This also fails if the table is missing.
+    const std::string condition = key_ == kRowid ? "0" : "typeof(" + key_ + ") NOT IN ('integer', 'null')";
+    RQ_TRY(const auto other, read_number(json_string("SELECT 1 FROM " + sql::quoted_name(arguments_.table) + " WHERE " +
+                                                     condition + " LIMIT 1")));
+    if (!other) return {};
+    return fail(Errc::BadRequest, "cannot backfill by ranges of " + key_ +
+                                      ", because it has values that are not integers; write rowid BETWEEN :first AND "
+                                      ":last");
   }
 
-  Result<std::optional<std::int64_t>> find_rowid(const std::string& limit) {
-    return read_number(json_string("SELECT rowid FROM " + sql::quoted_name(arguments_.table) + " WHERE rowid BETWEEN " +
-                                   std::to_string(next_) + " AND " + std::to_string(end_) + " ORDER BY rowid " +
-                                   limit));
+  Result<std::optional<std::int64_t>> find_key(const std::string& limit) {
+    return read_number(json_string("SELECT CAST(" + key_ + " AS INTEGER) FROM " + sql::quoted_name(arguments_.table) +
+                                   " WHERE " + key_ + " BETWEEN " + std::to_string(next_) + " AND " +
+                                   std::to_string(end_) + " ORDER BY " + key_ + " " + limit));
+  }
+
+  [[nodiscard]] std::string with_table(std::string_view query) const {
+    return "[" + json_string(query) + "," + json_string(arguments_.table) + "]";
+  }
+
+  Result<std::vector<Json>> read_rows(const std::string& statement) {
+    RQ_TRY(Connection::Reply reply, connection_.run_with_retries(statement, Connection::Access::Read));
+    return reply.elements.front().result.take("values");
   }
 
   Result<std::optional<std::int64_t>> read_number(const std::string& statement) {
-    RQ_TRY(const Connection::Reply reply, connection_.run_with_retries(statement, Connection::Access::Read));
-    const std::vector<Json>& rows = reply.elements.front().result["values"].elements();
+    RQ_TRY(const std::vector<Json> rows, read_rows(statement));
     if (rows.empty() || rows.front().elements().empty()) return std::nullopt;
     return to_number<std::int64_t>(rows.front().elements().front().text());
   }
@@ -108,7 +145,9 @@ class Backfill {
   Connection& connection_;
   const BackfillArguments arguments_;
   BatchSize size_;
-  std::int64_t next_, end_;  // the rowids that remain, inclusive
+  std::string key_{kRowid};  // as SQL
+  bool whole_ = false;       // the statement runs as one batch
+  std::int64_t next_, end_;  // the keys that remain, inclusive
   std::int64_t first_ = 0, batch_end_ = 0;
   std::int64_t affected_ = 0, batches_ = 0;
   std::uint64_t raft_index_ = 0;
@@ -123,6 +162,10 @@ void Session::run_backfill(const std::string& argument) {
   std::optional<InterruptScope> between_requests;
   if (!ignores_interrupts()) between_requests.emplace();
   Backfill backfill(connection_, *std::move(arguments));
+  const Result<std::string> obstacle = backfill.plan();
+  if (!obstacle) return error(obstacle.error());
+  if (!obstacle->empty())
+    note("the statement runs as one batch, because " + *obstacle + "; --unchecked splits it anyway");
   Result<bool> more = backfill.start();
   if (!more) return error(more.error());
   while (more && *more) {

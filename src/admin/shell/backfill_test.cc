@@ -2,6 +2,10 @@
 
 #include <gtest/gtest.h>
 
+#include <random>
+
+#include "shell/backfill_rules.h"
+
 namespace rq::shell {
 namespace {
 
@@ -24,6 +28,33 @@ TEST(BackfillArguments, MistakesAreRefused) {
     EXPECT_FALSE(parse_backfill("t " + good + after)) << after;
   for (const char* text : {"", "t", "--from", "t DELETE FROM t", "t DELETE FROM t WHERE rowid > :first"})
     EXPECT_FALSE(parse_backfill(text)) << text;
+}
+
+TEST(BackfillPlan, AcceptsDamagedStatements) {
+  const std::vector<std::string> statements{
+      "UPDATE OR REPLACE main . t AS x SET ( a , b ) = ( 1 , 2 ) FROM ( v JOIN u ) WHERE x . oid BETWEEN :first AND "
+      ":last",
+      "WITH w AS ( SELECT 1 ) DELETE FROM u WHERE a IN ( SELECT oid FROM t WHERE oid BETWEEN :first AND :last )",
+      "INSERT INTO u SELECT max ( a ) FROM t WHERE oid BETWEEN :first AND :last GROUP BY oid ON CONFLICT DO NOTHING",
+      "CREATE TRIGGER x UPDATE OF a ON t BEGIN UPDATE t SET b = 1 WHERE oid = NEW . oid ; END"};
+  std::mt19937 random(1);  // NOLINT(cert-msc32-c,cert-msc51-cpp,bugprone-random-generator-seed): repeatable
+  const auto damaged = [&] {
+    std::string text = statements[random() % statements.size()];
+    for (auto cuts = random() % 3; cuts > 0 && !text.empty(); --cuts) {
+      const std::size_t at = random() % text.size();
+      text.erase(at, random() % 8 == 0 ? text.size() : random() % 12);
+    }
+    return text;
+  };
+  int split = 0;
+  for (int round = 0; round < 5000; ++round) {
+    const std::string statement = damaged();
+    const BackfillPlan plan = plan_backfill("t", statement, {{"view", "v", damaged()}, {"trigger", "t", damaged()}});
+    if (!plan.obstacle.empty()) continue;
+    ++split;
+    EXPECT_NE(statement.find(":last"), std::string::npos) << statement;
+  }
+  EXPECT_GT(split, 500);
 }
 
 TEST(BatchSize, ReachesItsTargetWhateverTheLatency) {

@@ -29,10 +29,10 @@ const std::vector<Session::Command>& Session::commands() {
   static const std::vector<Command> kCommands{
       {".activity", "", "Show running statements and open transactions of all nodes", &Session::run_activity, {}, true},
       {".backfill",
-       "[--from ROWID] [--to ROWID] [--rows N] TABLE STATEMENT",
+       "[--from KEY] [--to KEY] [--rows N] [--unchecked] TABLE STATEMENT",
        "Run a write with 'rowid BETWEEN :first AND :last' in short batches",
        &Session::run_backfill,
-       {"TABLE", "--from", "--to", "--rows"},
+       {"TABLE", "--from", "--to", "--rows", "--unchecked"},
        true},
       {".backup", "FILE", "Write database backup to FILE", &Session::run_backup, kFile},
       {".bail", "[on|off]", "Show setting, or stop scripts at the first error", &Session::run_bail, kOnOff, true},
@@ -216,14 +216,25 @@ bool Session::is_database_command(std::string_view line) const {
   return command != nullptr && concerns_databases(command->name);
 }
 
+std::string Session::options_of(std::string_view line) const {
+  const Command* const command = find_command(trimmed(line));
+  if (command == nullptr) return {};
+  std::string options(command->arguments);
+  for (const std::string& choice : command->choices) options += " " + choice;
+  return options.find("--") != std::string::npos || !DryRun::is_harmless(command->name) ? options + " " : "";
+}
+
 void Session::execute(std::string_view text) {
   text = trimmed(text);
   if (text.empty()) return;
   roll_back_after_error();
   if (const Command* command = find_command(text)) {
+    if (dry_run_ && command->run == &Session::run_import && !nesting_.open()) submit_own("BEGIN;");
     // The statements of a file continue the transaction that is held; any other command comes after their results.
     if (command->run != &Session::run_read) flush();
     if (done_ || abandons_input()) return;
+    if (dry_run_ && !dry_run_->allows(command->name))
+      return error(std::string(command->name) + " cannot run inside a transaction, and so not in a dry run");
     if (command->run != &Session::run_read && command->run != &Session::run_exit) setting_scope_.add_other();
     const std::size_t blank = text.find_first_of(" \t");
     const std::string argument(blank == std::string_view::npos ? "" : text.substr(blank + 1));

@@ -114,6 +114,11 @@ std::vector<Flag> flags_of(Options& o) {
        text(o.mode)},
       {'o', "output", "", "Write results to this file.", true, text(o.output)},
       {0, "bail", "false", "Stop at the first error (with -e, -f and -q).", false, boolean(o.bail)},
+      {0, "dry-run", "false", "Run -e, -f or standard input in one transaction, and roll it back.", false,
+       boolean(o.dry_run)},
+      {0, "require-semicolons", "false",
+       "End statements only at semicolons, and refuse the last one of a file or pipe if it has none.", false,
+       boolean(o.require_semicolons)},
       {0, "consistency", "", "Read consistency level: auto, none, weak, linearizable or strong.", true,
        text(o.consistency)},
       {0, "encoding", "",
@@ -207,6 +212,9 @@ Result<Options> parse_options(const std::vector<std::string>& arguments) {
       options.ignored.push_back(word);
       continue;
     }
+    // This would be -d with the certificate "ry-run".
+    if (word == "-dry-run" || word == "-dry_run" || word == "-dryrun")
+      return fail(Errc::BadRequest, "undefined option " + word + "; use --dry-run");
     const bool is_long = word.starts_with("--");
     const std::size_t equals = word.find('=');
     std::optional<std::string> value;

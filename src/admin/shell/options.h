@@ -32,6 +32,8 @@ struct Options {
   std::vector<std::pair<bool, std::string>> scripts;  // in the order given: {is a file, text or path}
   bool quiet = false;
   bool bail = false;
+  bool dry_run = false;
+  bool require_semicolons = false;
   std::string mode;
   std::string output;
   std::string consistency;

@@ -7,9 +7,11 @@
 //      skipping_ is set. So a statement of a transaction never runs outside of it.
 //   3. A transaction that a script began is all or nothing: an error rolls it back. One that was typed or piped
 //      continues after an error, as in SQLite.
+//   4. In a dry run, only settings are sent outside a transaction, and no statement of the input ends it.
 #include <algorithm>
 #include <utility>
 
+#include "base/assert.h"
 #include "shell/session.h"
 #include "sql/tuning.h"
 
@@ -61,12 +63,78 @@ void Session::execute_sql(std::string_view text) {
       scripts_.back().line += static_cast<std::uint64_t>(
           std::ranges::count(text.substr(counted, begin - counted), '\n'));
     counted = begin;
-    submit(text.substr(begin, statement.facts.text.size() + 1), {&statement, 1});  // with its semicolon
+    const std::string_view own_text = text.substr(begin, statement.facts.text.size() + 1);  // with its semicolon
+    roll_back_after_error();
+    if (dry_run_)
+      submit_in_dry_run(own_text, statement);
+    else if (!skipped_as_nested(statement))
+      submit(own_text, {&statement, 1});
   }
   if (scripts_.empty()) flush();
 }
 
-void Session::submit(std::string_view text, std::span<const session::Statement> statements) {
+// The COMMIT after a nested BEGIN belongs to that BEGIN. If it ended the skipping, the statements after it would be
+// committed although they are inside a transaction that was rolled back.
+bool Session::skipped_as_nested(const session::Statement& statement) {
+  if (!scripted_ || !nesting_.open()) {
+    skipped_begins_ = 0;
+    return false;
+  }
+  if (statement.kind == Kind::Begin) {
+    refuse_statement(std::string(kNestedBegin));
+    if (skipped_begins_++ == 0 && !done_) note("statements are skipped up to the end of the outer transaction");
+    return true;
+  }
+  if (skipped_begins_ == 0) return false;
+  if (statement.kind == Kind::Commit || statement.kind == Kind::Rollback) --skipped_begins_;
+  return true;
+}
+
+// As if the server had refused it, in the open transaction of a script.
+void Session::refuse_statement(const std::string& problem) {
+  flush();
+  if (!skipping_) result_error(problem);
+  roll_back_after_error();
+}
+
+void Session::begin_dry_run() {
+  RQ_ASSERT(settings_.style == Style::Script);
+  dry_run_.emplace(nesting_.open() ? DryRun::Form::Arguments : DryRun::Form::Flag);
+  setting_scope_.add_other();  // so that no setting becomes the cluster's
+}
+
+void Session::submit_in_dry_run(std::string_view text, const session::Statement& statement) {
+  if (skipping_) return;
+  // A migration sets foreign_keys first, because SQLite ignores that in a transaction.
+  const bool is_setting = statement.kind == Kind::Setting || statement.kind == Kind::Tuning;
+  if (!nesting_.open() && !is_setting) submit_own("BEGIN;");
+  if (is_setting && nesting_.open() && !dry_run_->in_transaction() &&
+      sql::same_name(statement.facts.pragma_name, "foreign_keys"))
+    note("PRAGMA foreign_keys has no effect here, because the transaction of the dry run has begun");
+  const Result<std::vector<std::string>> instead = dry_run_->replace(statement);
+  if (!instead) return refuse_statement(instead.error().text());
+  if (instead->empty()) submit(text, {&statement, 1});
+  const bool has_result = statement.kind == Kind::Savepoint || statement.kind == Kind::Release;
+  for (const std::string& one : *instead)
+    submit(one, session::split(one), has_result && &one == &instead->back() ? Echo::Result : Echo::Nothing);
+  RQ_ASSERT(nesting_.open() || is_setting);
+}
+
+void Session::roll_back_dry_run() {
+  const bool unended = dry_run_ && dry_run_->in_transaction();
+  dry_run_.reset();
+  roll_back_after_error();
+  if (interrupted()) return;
+  begin_script({});
+  if (nesting_.open()) submit_own("ROLLBACK;");
+  end_script();
+  if (unended && exit_code_ == 0) error("the input ended inside a transaction. End it with COMMIT");
+  note("this was a dry run; nothing was committed");
+}
+
+void Session::submit_own(const std::string& statement) { submit(statement, session::split(statement), Echo::Nothing); }
+
+void Session::submit(std::string_view text, std::span<const session::Statement> statements, Echo echo) {
   roll_back_after_error();
   const bool alone = statements.size() == 1;
   const Kind first = statements.empty() ? Kind::Read : statements[0].kind;
@@ -98,9 +166,11 @@ void Session::submit(std::string_view text, std::span<const session::Statement> 
   held_.writes = held_.writes || writes;
   held_.may_commit = held_.may_commit || may_commit;
   held_.reads = held_.texts.empty() && alone && first == Kind::Read;
-  held_.edits_schema = held_.edits_schema || std::ranges::any_of(statements, enables_writable_schema);
+  // A load is not part of any transaction.
+  held_.edits_schema = held_.edits_schema || (!dry_run_ && std::ranges::any_of(statements, enables_writable_schema));
   held_.texts.emplace_back(text);
-  const bool silent = settings_.style != Style::Piped && (first == Kind::Begin || (was_open && !nesting_.open()));
+  const bool silent = echo == Echo::Nothing ||
+                      (settings_.style != Style::Piped && (first == Kind::Begin || (was_open && !nesting_.open())));
   held_.origins.push_back({.place = scripts_.empty() ? Place() : scripts_.back(), .silent = silent});
   if (nesting_.open() && !connection_.in_transaction() && !misspelled) return;
   flush();

@@ -15,6 +15,7 @@
 #include "shell/client.h"
 #include "shell/completion.h"
 #include "shell/connection.h"
+#include "shell/dry_run.h"
 #include "shell/files.h"
 #include "shell/interrupt.h"
 #include "shell/json.h"
@@ -36,6 +37,7 @@ class Session {
     bool color = false;     // stdout is a terminal
     bool has_user = false;  // requests carry credentials
     bool bail = false;      // Script: the first error ends it
+    bool require_semicolons = false;
     RenderOptions render;
     bool timer = false, changes = false, blob_array = false, force_writes = false;
     std::string consistency = "weak";
@@ -63,11 +65,16 @@ class Session {
   // Ends the run and rolls back what is open. If the input of a non-interactive run had nothing but setting PRAGMAs,
   // they become the cluster's: for the shell's connection alone they would have no purpose.
   void leave();
+  // From now on nothing is committed. Unless a transaction is open, the first statement that needs one begins it.
+  void begin_dry_run();
+  void leave_dry_run() { dry_run_.reset(); }  // the transaction stays as it is
+  void roll_back_dry_run();
   void assume_no_sessions() { connection_.assume_no_sessions(); }
   // Whether a line is for execute() alone: a dot command, exit or quit. Else it may be part of a statement.
   bool is_command(std::string_view line) const;
   // .databases, .use, .create or .drop. They count in every style: what follows a .use must not run elsewhere.
   bool is_database_command(std::string_view line) const;
+  std::string options_of(std::string_view line) const;  // a text that names those of its command; empty: it has none
 
   // Checks that the database exists, and starts a new session in it. After an error nothing has changed.
   Result<> use_database(const std::string& name);
@@ -89,11 +96,13 @@ class Session {
   int exit_code() const { return exit_code_; }
   const Client& client() const { return client_; }
   Style style() const { return settings_.style; }
+  bool requires_semicolons() const { return settings_.require_semicolons; }
   const std::string& encoding() const { return settings_.encoding; }
 
   void print(std::string_view text);                // stdout
   void error(std::string_view text, int code = 1);  // "ERR! ..."
   void error(const Error& problem);                 // of a request
+  void note(std::string_view text);  // that something was understood in a way which people may not expect
   Result<> set_output(const std::string& path);
 
   std::vector<std::string> command_names() const;
@@ -153,7 +162,12 @@ class Session {
     bool reads = false;                        // they are a single query
     bool must_wait = false;                    // the server takes only complete transactions
   };
-  void submit(std::string_view text, std::span<const session::Statement> statements);
+  enum class Echo : bool { Result, Nothing };
+  void submit(std::string_view text, std::span<const session::Statement> statements, Echo echo = Echo::Result);
+  void submit_own(const std::string& statement);
+  void submit_in_dry_run(std::string_view text, const session::Statement& statement);
+  bool skipped_as_nested(const session::Statement& statement);
+  void refuse_statement(const std::string& problem);
   void skip(session::Kind kind);
   void wait_for_end_of_transaction();
   void follow_connection(const Held& sent, const Result<Connection::Reply>& reply);
@@ -257,7 +271,6 @@ class Session {
   void run_restore(const std::string& argument);
   void report_restore(const web::Response& response, const std::string& path, bool is_image);
   void restore_through_file(const std::string& path, const std::string& encoding, bool offline);  // large_restore.cc
-  void note(std::string_view text);  // that something was understood in a way which people may not expect
   std::optional<web::Response> upload_database(web::Request request, bool is_image);  // nothing: an error was reported
   std::optional<web::Response> download(const std::string& target, const std::string& path, std::string_view what);
   bool download_backup(const std::string& path, std::string_view what);
@@ -282,6 +295,8 @@ class Session {
   bool scripted_ = false;      // a script began the transaction
   bool skipping_ = false;      // Transaction::Lost
   bool failed_ = false;        // an error was reported since roll_back_after_error()
+  std::size_t skipped_begins_ = 0;  // of transactions inside the one that is skipped, whose ends are still to come
+  std::optional<DryRun> dry_run_;
   SettingScope setting_scope_;
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "shell/backfill.h"
 #include "sql/parser.h"
 
 namespace rq::shell {
@@ -128,7 +129,60 @@ bool is_blank_sql(std::string_view sql) {
   return true;
 }
 
+bool ends_with_semicolon(std::string_view sql) {
+  bool semicolon = false;
+  Tokenizer tokenizer(backfill_statement(sql).value_or(sql));
+  while (const auto token = tokenizer.next()) semicolon = token->text == ";";
+  return semicolon;
+}
+
+std::string on_one_line(std::string_view sql) {
+  const std::string_view statement = backfill_statement(sql).value_or(sql);
+  if (statement.empty()) return std::string(sql);
+  std::string line(sql.begin(), statement.begin());
+  if (line.find('\n') != std::string::npos && line.find("-- ") == std::string::npos)
+    std::ranges::replace(line, '\n', ' ');
+  std::size_t end = 0;
+  Tokenizer tokenizer(statement);
+  while (const auto token = tokenizer.next()) {
+    const std::string_view gap = statement.substr(end, token->offset - end);
+    line.append(gap.find('\n') == std::string_view::npos ? gap : end == 0 ? "" : " ").append(token->text);
+    end = token->offset + token->text.size();
+  }
+  const std::string_view rest = statement.substr(end);
+  return line.append(rest.substr(0, rest.find('\n')));
+}
+
+bool continues(std::string_view statement, std::string_view following) {
+  static constexpr std::array<std::string_view, 3> kConditions{"WHERE", "AND", "OR"};
+  const std::optional<Token> first = Tokenizer(following).next();
+  if (!first || first->text == ";" || begins_statement(following.substr(first->offset))) return false;
+  // A mistake in a condition must not run the statement without it.
+  if (one_of(first->text, kConditions)) return true;
+  const std::string joined = std::string(statement) + "\n" + std::string(following);
+  return is_incomplete(joined) || !rq::sql::syntax_error(joined);
+}
+
+bool is_wrapped_option(std::string_view line, std::string_view options) {
+  std::vector<std::string_view> words;
+  for (line = trimmed(line); !line.empty(); line = trimmed(line.substr(words.back().size())))
+    words.push_back(line.substr(0, line.find_first_of(" \t")));
+  if (words.empty() || !words[0].starts_with("--")) return false;
+  const std::string name(words[0].substr(0, words[0].find_first_of("=;")));
+  std::string known = " --dry-run " + std::string(options) + " ";
+  std::ranges::replace_if(known, [](char c) { return c == '[' || c == ']'; }, ' ');
+  // Of the words after the first, each is an option or the value of one. Otherwise it is a sentence.
+  const auto neither = [](std::string_view a, std::string_view b) {
+    return !a.starts_with("--") && !b.starts_with("--");
+  };
+  return known.find(" " + name + " ") != std::string::npos && std::ranges::adjacent_find(words, neither) == words.end();
+}
+
 bool is_incomplete(std::string_view sql) {
+  if (const std::optional<std::string_view> statement = backfill_statement(sql)) {
+    if (statement->empty()) return true;
+    sql = *statement;
+  }
   const Tokens tokens = tokenize(sql);
   if (tokens.open_comment) return true;
   StatementState state;

@@ -48,7 +48,21 @@ bool is_blank_sql(std::string_view sql);
 
 // True when more must follow: an open quote, comment or bracket, a trigger without END, or SQLite's parser reached the
 // end too early. A semicolon at the end doesn't matter here; what is wrong in another way counts as complete.
+// Of a .backfill command, this and the next two functions examine the statement.
 bool is_incomplete(std::string_view sql);
+
+// Whether a semicolon is the last token. One in a comment or in quotes does not count.
+bool ends_with_semicolon(std::string_view sql);
+
+// Without the line breaks between its tokens, and the comments around those. A part of it might be a statement too.
+std::string on_one_line(std::string_view sql);
+
+// Whether `following`, which begins on the next line, is the rest of a statement that is complete without it.
+bool continues(std::string_view statement, std::string_view following);
+
+// Whether a line that SQL takes for a comment is more likely --dry-run or one of the options of the command before it.
+// `options` is a text that names them.
+bool is_wrapped_option(std::string_view line, std::string_view options);
 
 // Collects lines into statements for input whose next line is known (files, -q, pasted text): a statement ends at a
 // semicolon at the end of a line, or where the next line begins another one and nothing is missing.

@@ -70,7 +70,7 @@ Result<std::vector<web::Endpoint>> hosts_of(const Options& options) {
 }
 
 Style style_of(const Options& options) {
-  if (!options.scripts.empty() || options.quiet) return Style::Script;
+  if (!options.scripts.empty() || options.quiet || options.dry_run) return Style::Script;
   return ::isatty(0) == 1 ? Style::Interactive : Style::Piped;
 }
 
@@ -79,6 +79,7 @@ Result<Session::Settings> settings_of(const Options& options, Style style) {
                              .color = ::isatty(1) == 1,
                              .has_user = !user_of(options).empty(),
                              .bail = options.bail,
+                             .require_semicolons = options.require_semicolons,
                              .timer = options.timer,
                              .encoding = options.encoding};
   std::error_code ignored;
@@ -93,25 +94,6 @@ Result<Session::Settings> settings_of(const Options& options, Style style) {
     settings.consistency_given = true;
   }
   return settings;
-}
-
-void run_file(Session& session, const std::string& path, const std::string& encoding) {
-  const auto input = TextInput::open(path, {.encoding = encoding});
-  if (input)
-    run_script(session, **input);
-  else
-    session.error(input.error());
-}
-
-void run_scripts(Session& session, const Options& options) {
-  for (const auto& [is_file, text] : options.scripts) {
-    if (session.done()) return;
-    if (is_file)
-      run_file(session, text, options.encoding);
-    else
-      run_script(session, *TextInput::of_text(text));
-  }
-  if (options.scripts.empty()) run_file(session, "-", options.encoding);
 }
 
 void run_start_file(Session& session) {
