@@ -99,7 +99,7 @@ def by_import(schema, dice):
         Path(folder, "dump").write_text(schemas.as_pg_dump(schema))
         with open(f"{folder}/dump", "rb") as dump:
             options = cli.Options(cli.STACKS["django"], None, {}, checks_on_columns=dice.random() < 0.5)
-            cli.import_into(Path(folder, "db"), cli.Dump(dump), options)
+            cli.import_into(Path(folder, "db"), cli.Dump(dump), options, lambda *_: None)
         with contextlib.closing(sqlite3.connect(f"{folder}/db")) as imported:
             return schemas.statements_of(imported)
 
