@@ -17,7 +17,6 @@ constexpr auto kInstallTime = std::chrono::seconds(30);  // for this member's lo
 constexpr auto kSpreadRetry = std::chrono::seconds(20);  // of one Stage call; made again until the load's deadline
 // at least so long a load waits for those without it, once a majority has it
 constexpr auto kStragglers = std::chrono::seconds(10);
-constexpr std::size_t kLoadsMax = 2;
 constexpr auto kLeftOver = std::chrono::minutes(60);
 
 // Equal only for one image of one member: a part of it is never continued by another's, whose rot it may not share.
@@ -316,7 +315,8 @@ void ImageExchange::stage_here(const pb::LoadImage& image, const std::string& so
     return waiting->second.push_back(std::move(done));
   if (store_.disk().exists(path).value_or(false)) return done({});  // complete: it has this name only then
   if (loads_.contains(image.name())) return done(fail(Errc::Timeout, "the previous attempt is still being canceled"));
-  if (loads_.size() >= kLoadsMax)
+  // All that the members accept: one that refuses a file stops applying entries until it has a snapshot.
+  if (loads_.size() >= ClientTransfers::kUploadsMax * view_.members().size())
     return done(fail(Errc::Busy, "too many database files are being loaded; retry later"));
   if (const Result<> room = room_for(path, image.size()); !room) return done(fail(room.error()));
   load_waiters_[image.name()].push_back(std::move(done));
