@@ -14,3 +14,7 @@ set_tests_properties(docs_openapi PROPERTIES LABELS docs TIMEOUT 300
 
 rq_test(NAME docs_index COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/index_test.py)
 set_tests_properties(docs_index PROPERTIES LABELS docs TIMEOUT 60)
+
+# The trials themselves are `./dev limits`.
+rq_test(NAME docs_limits COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tests/limits/limits.py --check)
+set_tests_properties(docs_limits PROPERTIES LABELS docs TIMEOUT 60)
