@@ -131,12 +131,12 @@ def test_a_named_check_of_an_import_outlasts_alter_column_and_goes_with_its_colu
             with contextlib.closing(sqlite3.connect(f"{folder}/db")) as plain:
                 return database(rows(plain, "SELECT sql FROM sqlite_schema")[0][0])
 
-    url, connection = imported()
+    url, connection = imported("--table-checks")
     connection.executescript("ALTER TABLE t ALTER COLUMN a TO a INTEGER DEFAULT 5; ALTER TABLE t DROP COLUMN b")
     assert refuses(connection, "0", "1") == [True, False]
     revise(url, lambda op: op.add_column("t", sa.Column("c", sa.Integer)) or op.drop_column("t", "a"))
     assert refuses(connection, "0") == [False]
-    imported("--checks-on-columns")[1].execute("ALTER TABLE t DROP COLUMN a")
+    imported()[1].execute("ALTER TABLE t DROP COLUMN a")
 
 
 def test_a_field_loses_its_own_constraints_however_they_are_stored():

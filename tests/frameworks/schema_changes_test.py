@@ -98,7 +98,7 @@ def by_import(schema, dice):
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "dump").write_text(schemas.as_pg_dump(schema))
         with open(f"{folder}/dump", "rb") as dump:
-            options = cli.Options(cli.STACKS["django"], None, {}, checks_on_columns=dice.random() < 0.5)
+            options = cli.Options(cli.STACKS["django"], None, {}, table_checks=dice.random() < 0.5)
             cli.import_into(Path(folder, "db"), cli.Dump(dump), options, lambda *_: None)
         with contextlib.closing(sqlite3.connect(f"{folder}/db")) as imported:
             return schemas.statements_of(imported)

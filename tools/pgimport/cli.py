@@ -62,18 +62,18 @@ def parse_arguments() -> tuple[str, Options]:
         help="in new tables, the SQLite type of a column (orders.total=TEXT) or of a type (uuid=BLOB); repeatable",
     )
     parser.add_argument(
-        "--checks-on-columns",
+        "--table-checks",
         action="store_true",
-        help="put each named check of one column into its definition, which DROP COLUMN and ALTER COLUMN remove",
+        help="write checks with names of your own as table constraints, which a plain ALTER COLUMN keeps",
     )
     words = sys.argv[1:]
-    if len(words) == 1 and not re.fullmatch("-h|--(help|for|time-zone|type|checks-on-columns)(=.*)?", words[0]):
+    if len(words) == 1 and not re.fullmatch("-h|--(help|for|time-zone|type|table-checks)(=.*)?", words[0]):
         words.insert(0, "--")  # a file's name may begin with a dash
     arguments = parser.parse_args(words)
     if arguments.time_zone and arguments.stack not in ("jdbc", "django"):
         parser.error("--time-zone applies only to --for jdbc and --for django")
     stack = STACKS.get(arguments.stack, PLAIN)
-    return arguments.file, Options(stack, arguments.time_zone, dict(arguments.type), arguments.checks_on_columns)
+    return arguments.file, Options(stack, arguments.time_zone, dict(arguments.type), arguments.table_checks)
 
 
 def import_into(path: Path, dump: Dump, options: Options, before_commit: Callable[[], object]) -> tuple[Import, bool]:

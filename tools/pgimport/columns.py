@@ -24,7 +24,7 @@ class Options:
     stack: Stack
     zone: datetime.tzinfo | None
     types: dict[str, str]  # by TABLE.COLUMN or kind
-    checks_on_columns: bool = False
+    table_checks: bool = False
 
     def chosen_type(self, table: Table, column: str) -> str | None:
         return self.types.get(f"{table.name[-1]}.{column}") or self.types.get(table.columns[column].type.kind)

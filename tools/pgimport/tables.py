@@ -87,7 +87,7 @@ class NewTable:
         """DROP COLUMN removes a check in the column's definition, but so does an ALTER COLUMN that does not repeat it.
         Tools treat a check with a name of its own as a separate object. PostgreSQL generates the other names."""
         generated = re.escape(f"{self.table.name[-1]}_{column}") + r"(_[0-9a-f]{8})?_check\d*"
-        return self.options.checks_on_columns or bool(re.fullmatch(generated, check))
+        return not self.options.table_checks or bool(re.fullmatch(generated, check))
 
     def _declared(self, name: str) -> str:
         return self.options.chosen_type(self.table, name) or self.options.usual_type(self.table.columns[name].type)
