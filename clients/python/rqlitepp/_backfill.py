@@ -51,7 +51,7 @@ def backfill(
         message = f"backfill() runs this statement as one batch, because {obstacle}; unchecked=True splits it anyway"
         warnings.warn(message, RuntimeWarning, stacklevel=2)
     bounds = f"SELECT (SELECT min({key}) FROM {table}), (SELECT max({key}) FROM {table})"
-    [(lowest, highest)] = [(_LOWEST, _HIGHEST)] if whole else query(connection, bounds)
+    lowest, highest = (_LOWEST, _HIGHEST) if whole else query(connection, bounds)[0]
     if lowest is None:
         return 0
     at = BackfillProgress(lowest if first is None else first, highest if last is None else last, 0)

@@ -31,7 +31,19 @@ UNION ALL SELECT 'column', name, CASE WHEN hidden > 1 THEN 'generated'
 
 ROWID = "ROWID"
 _COMPOUNDS = ("UNION", "INTERSECT", "EXCEPT")
-_CLAUSES = (*_COMPOUNDS, "SET", "SELECT", "FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "ON CONFLICT", "RETURNING")
+_CLAUSES = (
+    *_COMPOUNDS,
+    "SET",
+    "SELECT",
+    "FROM",
+    "WHERE",
+    "GROUP",
+    "HAVING",
+    "ORDER",
+    "LIMIT",
+    "ON CONFLICT",
+    "RETURNING",
+)
 _VERBS = ("INSERT", "REPLACE", "UPDATE", "DELETE")
 
 
@@ -328,7 +340,7 @@ def _folded(name: str) -> str:
 def _parse(sql: str) -> _Terms:
     """ON CONFLICT becomes one term, and IS DISTINCT FROM becomes IS, so that a keyword always begins its clause."""
     levels: list[list[_Term]] = [[]]
-    for token in filter(None, _TOKEN.findall(sql)):
+    for token in (match[1] for match in _TOKEN.finditer(sql) if match[1]):
         word = "" if token[0] in "'\"`[" else token if token[0] == ":" else _folded(token)
         before = _words(levels[-1][-2:])
         if word == "(":
