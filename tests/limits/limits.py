@@ -79,7 +79,7 @@ CLAIMS = {
         "Extension files": [databases.extension_files],
         "A SQL dump": [storage.sql_dump],
         "A database file": [storage.loaded_file],
-        "An automatic backup": [Unreachable("5 TB. A unit test in objects/src/parts.rs checks the number of parts")],
+        "An automatic backup": [Unreachable("5 TB is too much; a unit test checks the size of the parts")],
         "Concurrent backups": [storage.concurrent_backups, storage.concurrent_loads],
         "Change stream subscribers": [storage.subscribers],
         "Retained changes": [storage.retained_changes],
