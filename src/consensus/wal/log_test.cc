@@ -233,9 +233,9 @@ TEST(Log, ALargeMembershipIsNotCopiedForEachEntry) {
   MemoryDisk disk;
   const Log::Opened opened = must_open(disk);
   const Membership large{Index{1}, {.voters = {RaftId{7}}}, std::string(2 * kSmall.segment_bytes_max, 'm')};
-  ASSERT_TRUE(opened.log->append({.entries = {entry(1, 1, "first")}, .membership = large}));
+  ASSERT_TRUE(opened.log->append({.entries = std::vector{entry(1, 1, "first")}, .membership = large}));
   for (std::uint64_t index = 2; index < 100; ++index)
-    ASSERT_TRUE(opened.log->append({.entries = {entry(index, 1, std::string(100, 'x'))}}));
+    ASSERT_TRUE(opened.log->append({.entries = std::vector{entry(index, 1, std::string(100, 'x'))}}));
   EXPECT_LE(disk.list(kDir)->size(), 3U);
 }
 
