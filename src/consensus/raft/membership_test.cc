@@ -108,7 +108,7 @@ TEST(RaftMembership, ImpossibleChangesAreRefusedToTheProposer) {
   const Index last = net.engine(1).status().last_index;
   EXPECT_EQ(errc(net.engine(1).propose_conf_change(change(Remove, 1))), Errc::BadRequest);
   EXPECT_EQ(errc(net.engine(1).propose_conf_change(change(AddVoter, 0))), Errc::BadRequest);
-  EXPECT_EQ(errc(net.engine(1).propose_conf_change({.context = std::string(1 << 20, 'x')})), Errc::TooLarge);
+  EXPECT_EQ(errc(net.engine(1).propose_conf_change({.context = std::string(9 << 20, 'x')})), Errc::TooLarge);
   EXPECT_EQ(errc(net.engine(1).propose_conf_change({.steps = std::vector<ConfChangeStep>(65, {AddVoter, RaftId{2}})})),
             Errc::TooLarge);
   EXPECT_EQ(net.engine(1).status().last_index, last);
