@@ -4,6 +4,8 @@
 import contextlib
 import http.client
 import json
+import socket
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from failover_test import session
@@ -22,10 +24,10 @@ def with_tables(cluster):
     return leader, follower
 
 
-def send(node, path, statements):
+def send(node, path, statements, headers=None):
     """The client leaves when the connection is closed."""
     connection = http.client.HTTPConnection(node.host, node.http)
-    connection.request("POST", path, json.dumps(statements))
+    connection.request("POST", path, json.dumps(statements), headers or {})
     return contextlib.closing(connection)
 
 
@@ -87,6 +89,12 @@ def test_each_kind_of_write_can_be_abandoned():
                 wait_for(lambda: has_waited(leader), f"a read to wait for {arguments}")
                 assert leader.rows(OTHER, "linearizable") == [[0]]
             cluster.settle()
+        with apply_thread_stopped(leader):  # as urllib and many proxies send it
+            with send(follower, "/db/execute", ["UPDATE t SET v = 9"], {"Connection": "close"}):
+                await_commit(follower, 9)
+                time.sleep(0.5)  # its timeout; an earlier end of its input would count as a half-close
+            wait_for(lambda: has_waited(leader), "a read to wait for a client without keep-alive")
+        cluster.settle()
         # These clients stay connected, but have their response.
         for value, path in enumerate(("/db/execute?timeout=500ms", "/db/execute?queue"), 10):
             with apply_thread_stopped(leader):
@@ -94,6 +102,18 @@ def test_each_kind_of_write_can_be_abandoned():
                 await_commit(follower, value)
                 assert has_waited(follower), path
             cluster.settle()
+
+
+def test_a_client_that_only_ends_its_input_gets_a_long_result():
+    sql = "WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < 1e6) SELECT count(*) FROM s"
+    body = json.dumps([sql])
+    with Cluster(1) as cluster:
+        node = cluster.start().leader()
+        with socket.create_connection((node.host, node.http)) as client:
+            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)  # the end travels with the request
+            client.sendall(f"POST /db/query HTTP/1.0\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+            client.shutdown(socket.SHUT_WR)
+            assert b"[[1000000]]" in client.makefile("rb").read()
 
 
 if __name__ == "__main__":

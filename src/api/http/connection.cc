@@ -129,6 +129,13 @@ void Http1Connection::on_read(const error_code& error, std::size_t size) {
     drained_ += size;
     return error || drained_ > kDrained ? close() : reader_.drain();
   }
+  if (error && reader_.watching()) {
+    // A client that shuts its sending side down does so right after its request, and still waits for the response.
+    constexpr auto kShutdownTime = std::chrono::milliseconds(200);
+    if (std::chrono::steady_clock::now() - reader_.last_read() > kShutdownTime)
+      for (const auto& exchange : exchanges_) exchange->gone.store(true, std::memory_order_relaxed);
+    return reader_.end_of_input();
+  }
   const std::function<void()> on_disconnect = std::exchange(on_disconnect_, nullptr);
   if (error) {
     if (on_disconnect) on_disconnect();

@@ -16,7 +16,8 @@ constexpr std::size_t kHeldBack = 64 * 1024;  // of requests that wait for their
 }  // namespace
 
 void RequestReader::read() {
-  if (reading_ || connection_.closed() || finished_ || half_closed_ || sink_busy_) return;
+  if (reading_ || connection_.closed() || half_closed_ || sink_busy_) return;
+  if (finished_ && (!watching_ || has_bytes())) return;
   if (end_ - begin_ >= kHeldBack && must_wait()) return;
   // The buffer grows with what the client sends, not with what it announces.
   std::size_t chunk = parser_->is_header_done() ? std::clamp(16 * last_size_, kReadSmall, kReadLarge) : kReadSmall;
@@ -210,6 +211,7 @@ void RequestReader::finish_request() {
     exchange->memory = std::move(small_memory_);
   }
   if (!exchange->keep_alive) finished_ = true;
+  watching_ = finished_ && exchange->request.method == "POST";
   next_request();
   if (!apart) {
     exchanges_.push_back(exchange);

@@ -46,6 +46,8 @@ class RequestReader {
   // Nothing more is parsed; the connection ends when all is answered.
   void finish() { finished_ = true; }
   bool finished() const { return finished_; }
+  // The last request of the connection is a POST, and the pending read only notices whether its client leaves.
+  bool watching() const { return watching_; }
   bool refused() const { return refused_; }  // the client may still be sending
   // The client sends no more; what is here is still answered.
   void end_of_input() { half_closed_ = true; }
@@ -103,7 +105,7 @@ class RequestReader {
   bool large_ = false;                      // sink_ collects the body (large_body.h)
   bool apart_ = false;                      // the body of incoming_ is not collected: it goes to the sink, or nowhere
   bool sink_busy_ = false, continue_due_ = false, in_request_ = false;
-  bool reading_ = false, half_closed_ = false, finished_ = false, refused_ = false;
+  bool reading_ = false, half_closed_ = false, finished_ = false, refused_ = false, watching_ = false;
   SteadyTime last_read_ = std::chrono::steady_clock::now(), request_began_ = last_read_;
 };
 
