@@ -123,6 +123,18 @@ def test_a_node_without_the_mount_is_a_finding_and_leaves_the_archive_to_the_oth
         assert storage_findings(first) == []
 
 
+def test_a_stopping_leader_does_not_hand_over_to_a_node_without_the_mount():
+    with Machines("shared", "shared", "local") as cluster:
+        leader, other, apart = cluster.start().nodes
+        wait_states(cluster.nodes, "shared", "shared", "missing")
+        make_leader(leader)
+        leader.wait_log("node n3 lacks the shared storage of the history archive")
+        other.stop()
+        terms_led = apart.log().count("this node (ID=n3")
+        leader.stop()
+        assert apart.log().count("this node (ID=n3") == terms_led
+
+
 def test_nothing_counts_on_a_leader_whose_mount_vanishes():
     with Machines("shared", "shared", "shared") as cluster:
         leader, *followers = cluster.nodes

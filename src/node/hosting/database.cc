@@ -304,14 +304,37 @@ void Database::end_transactions(SteadyTime deadline) {
   node_->await_transactions(SteadyTime::max(), deadline, transaction::Transactions::Leftovers::RollBack);
 }
 
+void Database::avoid_successors(std::set<std::string> node_ids) {
+  const std::lock_guard lock(avoided_mutex_);
+  avoided_ = std::move(node_ids);
+}
+
+// 0: any voter will do. nullopt: none will.
+std::optional<RaftId> Database::choose_successor() const {
+  const replica::View view = store_->raft_view();
+  const std::lock_guard lock(avoided_mutex_);
+  if (avoided_.empty()) return RaftId{};
+  std::optional<RaftId> chosen;
+  SteadyTime latest = process_.clock.now() - options_.raft_heartbeat_timeout;
+  for (const auto& [id, heard] : view.contacts) {
+    const replica::Member* const member = view.record.members.find(id);
+    if (member == nullptr || !view.conf.is_voter(id) || avoided_.contains(member->node_id) || heard < latest) continue;
+    chosen = id;
+    latest = heard;
+  }
+  return chosen;
+}
+
 void Database::step_down() {
   if (!store_ || !options_.raft_shutdown_stepdown || !store_->is_leader() || node_->view().conf().voters.size() < 2)
     return;
+  const std::optional<RaftId> successor = choose_successor();
+  if (!successor) return log::info("rqlited", "keeping the leadership, because no other voter has the history archive");
   log::info(log::Event::SteppingDown, "rqlited", "stepping down as Leader before shutdown");
   await_backlog();
   auto done = std::make_shared<std::promise<Result<>>>();
   auto future = done->get_future();
-  store_->transactions().transfer_leadership(RaftId{}, std::chrono::seconds(2),
+  store_->transactions().transfer_leadership(*successor, std::chrono::seconds(2),
                                              [done](Result<> result) { done->set_value(std::move(result)); });
   if (const Result<> moved = future.get(); !moved)
     log::warn("rqlited", "leadership transfer failed: " + moved.error().text());

@@ -15,6 +15,9 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
 #include <shared_mutex>
 #include <string>
 #include <vector>
@@ -74,6 +77,8 @@ class Database {
   static constexpr std::chrono::milliseconds kBriefFlush{700}, kFlushBeforeExit = std::chrono::minutes(5);
   void await_backlog() const;  // of a leader that stops; takes less than a second
   void step_down();            // if this node is the leader; takes -tx-drain-timeout and three seconds at most
+  // The nodes to which step_down() does not transfer the leadership. At any time.
+  void avoid_successors(std::set<std::string> node_ids);
   // Fails /readyz, steps down, and waits for the transactions that this node's clients opened before `since`.
   void drain(SteadyTime since);
   // Waits for the transactions whose last request came through this node, and rolls back those that remain.
@@ -105,6 +110,7 @@ class Database {
   class PinningServer;
 
   [[nodiscard]] bool wants_changes() const;
+  [[nodiscard]] std::optional<RaftId> choose_successor() const;
 
   const Process process_;
   const DatabaseInfo info_;
@@ -125,6 +131,8 @@ class Database {
   std::unique_ptr<store::Store> store_;
   mutable std::shared_mutex open_mutex_;  // for if_open(); guards closed_
   bool closed_ = false;
+  mutable std::mutex avoided_mutex_;  // guards avoided_
+  std::set<std::string> avoided_;
   Workers workers_{"ops", 1, 1000};  // for pages that need the disk
   std::vector<std::unique_ptr<Part>> parts_;
 };

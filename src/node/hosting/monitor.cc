@@ -67,6 +67,7 @@ SteadyTime Monitor::pass() {
     if (asking_.insert(member.raft_id).second) ask(member, false, [this, id = member.raft_id] { asking_.erase(id); });
   const health::Cluster cluster = with_peers(own_);
   share_disk_space(cluster);
+  avoid_nodes_without_archive(cluster);
   distant_ = health::is_distant(cluster);
   degraded_ = distant_ || health::is_poor_leader(*own_);
   // A distant node waits for one pass, so that the coordinator hears of it first and does not return a leadership.
@@ -240,6 +241,14 @@ void Monitor::share_disk_space(const health::Cluster& cluster) {
     log::warn("health", "transferring the leadership to node " + successor + ", because this node's disk is full");
     database.node().step_down(successor, /*wait=*/false, {}, [](http::TextReply&&) {});
   });
+}
+
+// If all nodes are stopping, such a leader would acknowledge writes that nobody archives.
+void Monitor::avoid_nodes_without_archive(const health::Cluster& cluster) {
+  std::set<std::string> ids;
+  for (const health::Member& member : cluster.members)
+    if (member.status && health::lacks_archive(*member.status) && !health::lacks_archive(*own_)) ids.insert(member.id);
+  for_each_open(cluster, [&ids](Database& database, const health::Database&) { database.avoid_successors(ids); });
 }
 
 // The statuses must be fresh: the former leader may have transferred its leadership because it is shutting down.

@@ -64,6 +64,7 @@ class Monitor {
   using Visit = std::function<void(Database&, const health::Database&)>;
   void for_each_open(const health::Cluster& cluster, const Visit& visit);  // with its status on this node
   void share_disk_space(const health::Cluster& cluster);
+  void avoid_nodes_without_archive(const health::Cluster& cluster);
   void give_up_leadership();
   void log_changes(const health::Findings& findings);
   [[nodiscard]] SteadyTime now() const { return process_->clock.now(); }
