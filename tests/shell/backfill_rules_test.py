@@ -67,6 +67,9 @@ WHOLE = [
     "INSERT INTO c SELECT id, n FROM t WHERE id # UNION ALL SELECT NULL, 1",
     "INSERT INTO c SELECT id, g + 50 FROM t WHERE id # AND g + 50 NOT IN (SELECT n FROM c)",
     "INSERT OR IGNORE INTO u SELECT g, id FROM t WHERE id # ORDER BY id DESC",
+    "INSERT OR IGNORE INTO u SELECT n, id FROM t WHERE g #",
+    "INSERT INTO u SELECT n, id FROM t WHERE g # ON CONFLICT DO UPDATE SET n = excluded.n",
+    "UPDATE t SET label = 'b' WHERE id # AND NOT EXISTS (SELECT 1 FROM f WHERE f.label = 'b')",
 ]
 OTHERS = [
     "DELETE FROM t WHERE id # AND parent IS NULL",
@@ -96,11 +99,12 @@ def setup(rng, key=ROWID, on_delete="CASCADE", triggers=""):
     children = [f"({rng.choice(ids)}, {rng.randrange(8)})" for _ in range(80)]
     return f"""PRAGMA foreign_keys=OFF; BEGIN;
         DROP VIEW IF EXISTS outer_view; DROP VIEW IF EXISTS inner_view;
-        DROP TABLE IF EXISTS c; DROP TABLE IF EXISTS u; DROP TABLE IF EXISTS t;
+        DROP TABLE IF EXISTS f; DROP TABLE IF EXISTS c; DROP TABLE IF EXISTS u; DROP TABLE IF EXISTS t;
         CREATE TABLE t(id {key}, n, g, parent REFERENCES t ON DELETE {on_delete} ON UPDATE CASCADE, label TEXT)
             {"WITHOUT ROWID" if key == CLUSTERED else ""};
         CREATE TABLE c(t REFERENCES t ON DELETE CASCADE ON UPDATE CASCADE, n);
         CREATE TABLE u(k INTEGER PRIMARY KEY, n);
+        CREATE VIRTUAL TABLE f USING fts5(label, content = 't', content_rowid = id);
         CREATE VIEW inner_view AS SELECT avg(n) mean FROM t; CREATE VIEW outer_view AS SELECT * FROM inner_view;
         INSERT INTO t VALUES {",".join(rows)}; INSERT INTO c VALUES {",".join(children)};
         {triggers} COMMIT; PRAGMA foreign_keys=ON;"""

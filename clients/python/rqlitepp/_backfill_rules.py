@@ -2,7 +2,7 @@
 
 It does if its range assigns each row to exactly one batch, and no batch changes what a later one reads. The decision
 rests on the text of the statement and the schema, and a statement that it does not understand is not split.
-The shell has the same rules in backfill_rules.cc; tests/shell/backfill_test.py compares both with plain SQLite.
+The shell has the same rules in backfill_rules.cc; backfill_rules_test.py compares both with plain SQLite.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -11,8 +11,9 @@ from typing import NamedTuple
 
 from ._statement import _TOKEN, _unquoted
 
-# Its parameter is the table. A foreign key action is returned as the trigger that would do the same.
-SCHEMA_QUERY = """
+# Its parameter is the table. A foreign key action is returned as the trigger that would do the same, and a full-text
+# table with external content as a view.
+SCHEMA_QUERY = r"""
 SELECT type, tbl_name, sql FROM sqlite_schema WHERE type IN ('view', 'trigger')
 UNION ALL SELECT 'trigger', k."table", format('DELETE BEGIN ' ||
     iif(k.on_delete = 'CASCADE', 'DELETE FROM "%w"', 'UPDATE "%w" SET "%w"'), s.name, k."from")
@@ -22,6 +23,9 @@ UNION ALL SELECT 'trigger', k."table", format('UPDATE OF "%w" BEGIN UPDATE "%w" 
     coalesce(k."to", (SELECT name FROM pragma_table_info(k."table") WHERE pk = k.seq + 1)), s.name, k."from")
   FROM sqlite_schema s, pragma_foreign_key_list(s.name) k
   WHERE s.type = 'table' AND k.on_update NOT IN ('NO ACTION', 'RESTRICT')
+UNION ALL SELECT 'view', v.name, format('SELECT * FROM "%w"', s.name) FROM sqlite_schema v, sqlite_schema s
+  WHERE v.type = 'table' AND NOT v.rootpage AND s.type IN ('table', 'view')
+    AND v.sql REGEXP '(?i)[(,]\s*content\s*=\s*\W?\Q' || s.name || '\E\W'
 UNION ALL SELECT DISTINCT 'aggregate', name, '' FROM pragma_function_list WHERE type <> 's'
 UNION ALL SELECT 'column', name, CASE WHEN hidden > 1 THEN 'generated'
     WHEN pk = 0 OR (SELECT max(pk) FROM pragma_table_xinfo(?1)) > 1 THEN 'plain'
@@ -148,6 +152,9 @@ def _shape_obstacle(statement: _Terms, scope: _Terms, key: str, schema: Schema) 
         return "its WITH clause hides the table"
     if schema.texts("column", key) == ["generated"]:
         return "its range is on a generated column"
+    resolves_conflicts = words[verb_at] == "REPLACE" or words[verb_at + 1] == "OR" or "ON CONFLICT" in words
+    if resolves_conflicts and key != ROWID and schema.texts("column", key) != ["primary"]:
+        return "its conflict clause depends on the order of the rows"
     return _combination_obstacle(statement, "", schema) if scope is not statement else ""
 
 

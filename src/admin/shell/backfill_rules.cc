@@ -82,6 +82,8 @@ class Analysis {
     if (std::string found = member_ ? combination(statement_, false) : ""; !found.empty()) return found;
     if (std::string found = combination(scope_, true); !found.empty()) return found;
     if (member_ && !is_in_one_batch(*member_)) return "a row can belong to several batches";
+    if (resolves_conflicts() && key_ != kRowid && facts_.kind_of(key_) != "primary")
+      return "its conflict clause depends on the order of the rows";
     return dependency();
   }
 
@@ -91,6 +93,12 @@ class Analysis {
     bool is_own_row = false;  // it changes only the row that the statement itself has just changed
     bool operator==(const Effect&) const = default;
   };
+
+  [[nodiscard]] bool resolves_conflicts() const {
+    const std::size_t verb = terms::find(statement_, {"insert", "replace", "update", "delete"});
+    return terms::word_at(statement_, verb) == "replace" || terms::word_at(statement_, verb + 1) == "or" ||
+           terms::has(statement_, "on conflict");
+  }
 
   void find_subquery() {
     for (const Terms condition : terms::conditions(statement_)) {
@@ -227,7 +235,8 @@ class Analysis {
 
 }  // namespace
 
-// A foreign key action is returned as the trigger that would do the same.
+// A foreign key action is returned as the trigger that would do the same, and a full-text table with external content
+// as a view.
 std::string_view backfill_schema_query() {
   return R"sql(
 SELECT type, tbl_name, sql FROM sqlite_schema WHERE type IN ('view', 'trigger')
@@ -239,6 +248,9 @@ UNION ALL SELECT 'trigger', k."table", format('UPDATE OF "%w" BEGIN UPDATE "%w" 
     coalesce(k."to", (SELECT name FROM pragma_table_info(k."table") WHERE pk = k.seq + 1)), s.name, k."from")
   FROM sqlite_schema s, pragma_foreign_key_list(s.name) k
   WHERE s.type = 'table' AND k.on_update NOT IN ('NO ACTION', 'RESTRICT')
+UNION ALL SELECT 'view', v.name, format('SELECT * FROM "%w"', s.name) FROM sqlite_schema v, sqlite_schema s
+  WHERE v.type = 'table' AND NOT v.rootpage AND s.type IN ('table', 'view')
+    AND v.sql REGEXP '(?i)[(,]\s*content\s*=\s*\W?\Q' || s.name || '\E\W'
 UNION ALL SELECT DISTINCT 'aggregate', name, '' FROM pragma_function_list WHERE type <> 's'
 UNION ALL SELECT 'column', name, CASE WHEN hidden > 1 THEN 'generated'
     WHEN pk = 0 OR (SELECT max(pk) FROM pragma_table_xinfo(?1)) > 1 THEN 'plain'
