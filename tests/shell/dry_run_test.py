@@ -76,7 +76,8 @@ def test_nothing_else_gets_out_of_a_dry_run():
                 assert code == 0 or text[0] != "." or "cannot run inside a transaction" in error, error
         for line in (".rebuild --empty", ".remove nobody", ".stepdown"):
             assert "not in a dry run" in shell(node, "--dry-run", "-e", line)[2], line
-        assert shell(node, "-dry-run", "-f", "other.sql")[0] == 2 and state(node) == before
+        for mistyped in ("-dry-run", "dry-run", "\N{EM DASH}dry-run"):
+            assert shell(node, mistyped, "-f", "other.sql")[0] == 2 and state(node) == before, mistyped
 
 
 def test_a_leading_setting_applies():

@@ -235,6 +235,10 @@ Result<Options> parse_options(const std::vector<std::string>& arguments) {
     if (std::string wrong = flag->set(*value); !wrong.empty()) return fail(Errc::BadRequest, std::move(wrong));
     if (flag->name == "host" || flag->name == "port" || flag->name == "scheme") options.host_given = true;
   }
+  // As with a dash that was lost or replaced in a paste. Ignoring it would commit the changes.
+  for (const std::string& word : options.ignored)
+    if (word.ends_with("dry-run") && word.find_first_of("abcdefghijklmnopqrstuvwxyz") == word.rfind("dry-run"))
+      return fail(Errc::BadRequest, "'" + word + "' is not an option; use --dry-run, with two hyphens");
   if (!options.prefix.starts_with('/')) options.prefix.insert(0, "/");
   if (!options.prefix.ends_with('/')) options.prefix += '/';
   RQ_CHECK(settle_database(options));
