@@ -128,7 +128,7 @@ def test_a_stopping_leader_does_not_hand_over_to_a_node_without_the_mount():
         leader, other, apart = cluster.start().nodes
         wait_states(cluster.nodes, "shared", "shared", "missing")
         make_leader(leader)
-        leader.wait_log("node n3 lacks the shared storage of the history archive")
+        apart.wait_log("node n3 lacks the shared storage of the history archive")
         other.stop()
         terms_led = apart.log().count("this node (ID=n3")
         leader.stop()
