@@ -91,9 +91,10 @@ def test_the_commit_of_a_nested_begin_does_not_end_the_skipping():
     steps = f"BEGIN;\n{insert(1)}\nCOMMIT;\nBEGIN;\n{insert(2)}\nCOMMIT;\n{insert(3)}\n"
     with one_node() as node:
         write(node, "migration.sql", steps)
-        for number, inner in enumerate((steps, ".read migration.sql\n", "SELECT nothing;\n" + steps), 1):
+        for number, inner in enumerate((".read migration.sql\n", "SELECT nothing;\n.read migration.sql\n"), 1):
             code, _, error = shell(node, "-q", stdin=f"BEGIN;\n{inner}ROLLBACK;\n{insert(-number)}\n")
-            assert code == 1 and "was rolled back" in error and values(node) == [-1, -2, -3][:number], error
+            assert code == 1 and "was rolled back" in error and values(node) == [-1, -2][:number], error
+        assert shell(node, "-e", "BEGIN", *FILE, "-e", "COMMIT")[0] == 1 and values(node) == [-1, -2]
 
 
 def test_a_file_can_still_commit_the_transaction_of_an_argument():

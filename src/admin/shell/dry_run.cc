@@ -48,7 +48,7 @@ std::optional<std::size_t> matching_rollback(std::span<const std::pair<bool, std
         return statement.kind == Kind::Rollback ? std::optional(at) : std::nullopt;
       if (at == begin || statement.kind != Kind::Savepoint) (at == begin ? nesting : own).apply(statement);
     }
-    if (!nesting.open() || !nesting.savepoints().empty()) break;
+    if (own.open() || !nesting.open() || !nesting.savepoints().empty()) break;
   }
   return std::nullopt;
 }

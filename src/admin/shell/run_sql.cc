@@ -73,14 +73,16 @@ void Session::execute_sql(std::string_view text) {
   if (scripts_.empty()) flush();
 }
 
-// The COMMIT after a nested BEGIN belongs to that BEGIN. If it ended the skipping, the statements after it would be
-// committed although they are inside a transaction that was rolled back.
+// A file with transactions of its own may run in the transaction of another script. If its first COMMIT ended the
+// skipping, the rest of it would be committed. Within one script, a second BEGIN means that a COMMIT is missing.
 bool Session::skipped_as_nested(const session::Statement& statement) {
   if (!scripted_ || !nesting_.open()) {
     skipped_begins_ = 0;
     return false;
   }
-  if (statement.kind == Kind::Begin) {
+  const bool in_other_file = !scripts_.empty() && scripts_.back().script != begun_in_ &&
+                             !scripts_.back().script->empty();
+  if (statement.kind == Kind::Begin && in_other_file) {
     refuse_statement(std::string(kNestedBegin));
     if (skipped_begins_++ == 0 && !done_) note("statements are skipped up to the end of the outer transaction");
     return true;
@@ -144,6 +146,7 @@ void Session::submit(std::string_view text, std::span<const session::Statement> 
   }
   const bool was_open = nesting_.open();
   if (!was_open) scripted_ = !scripts_.empty();
+  if (!was_open && scripted_) begun_in_ = scripts_.back().script;
   if (held_.texts.empty()) held_.before = nesting_;
   const bool commits = alone && nesting_.commits(statements[0]);
   // A misspelled BEGIN was meant to open a transaction too. It is sent immediately, so that nothing follows its error.

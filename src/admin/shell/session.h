@@ -295,6 +295,7 @@ class Session {
   bool scripted_ = false;      // a script began the transaction
   bool skipping_ = false;      // Transaction::Lost
   bool failed_ = false;        // an error was reported since roll_back_after_error()
+  std::shared_ptr<const std::string> begun_in_;  // the script of the last transaction that one began
   std::size_t skipped_begins_ = 0;  // of transactions inside the one that is skipped, whose ends are still to come
   std::optional<DryRun> dry_run_;
   SettingScope setting_scope_;
