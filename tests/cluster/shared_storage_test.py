@@ -130,6 +130,7 @@ def test_a_stopping_leader_does_not_hand_over_to_a_node_without_the_mount():
         make_leader(leader)
         apart.wait_log("node n3 lacks the shared storage of the history archive")
         other.stop()
+        leader.execute(TABLE)  # so the node without the mount has the longest log
         terms_led = apart.log().count("this node (ID=n3")
         leader.stop()
         assert apart.log().count("this node (ID=n3") == terms_led
