@@ -44,7 +44,7 @@ def test_only_reads_of_its_tables_wait_and_only_after_its_client_has_left():
     with Cluster(3) as cluster, ThreadPoolExecutor(4) as pool:
         leader, follower = with_tables(cluster)
         with apply_thread_stopped(leader):
-            with send(follower, "/db/session", ["PRAGMA foreign_keys=1", "UPDATE t SET v = 1"]):
+            with send(follower, "/db/session?timeout=1h", ["PRAGMA foreign_keys=1", "UPDATE t SET v = 1"]):
                 await_commit(follower, 1)
                 assert [node.rows(READ, "linearizable") for node in cluster.nodes] == [[[0]]] * 3
             wait_for(lambda: has_waited(leader), "the leader to notice that the client has left")
@@ -90,7 +90,7 @@ def test_each_kind_of_write_can_be_abandoned():
                 assert leader.rows(OTHER, "linearizable") == [[0]]
             cluster.settle()
         with apply_thread_stopped(leader):  # as urllib and many proxies send it
-            with send(follower, "/db/execute", ["UPDATE t SET v = 9"], {"Connection": "close"}):
+            with send(follower, "/db/execute?timeout=1h", ["UPDATE t SET v = 9"], {"Connection": "close"}):
                 await_commit(follower, 9)
                 time.sleep(0.5)  # its timeout; an earlier end of its input would count as a half-close
             wait_for(lambda: has_waited(leader), "a read to wait for a client without keep-alive")
