@@ -126,7 +126,7 @@ Pause CatalogArchiver::pass() {
 
 // Like the backups themselves, their list is written even to the wrong storage.
 Result<> CatalogArchiver::store(const catalog::Catalog& catalog, const replica::MembershipRecord& record) {
-  const Result<> confirmed = options_.guard ? options_.guard->confirm([this] { return loop_.stopping(); }) : Result<>();
+  Result<> confirmed = options_.guard ? options_.guard->confirm([this] { return loop_.stopping(); }) : Result<>();
   if (!confirmed && options_.backup_name.empty()) return confirmed;
   const Result<> users = store_users(record);
   if (catalog.version != 0) RQ_CHECK(store_catalog(catalog, seen_ms_));

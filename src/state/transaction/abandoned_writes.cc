@@ -47,7 +47,7 @@ Error still_running(Index index) {
 
 }  // namespace
 
-void AbandonedWrites::wait(const pb::Request& request, SteadyTime deadline, Done done) {
+void AbandonedWrites::wait(const pb::Request& request, SteadyTime deadline, const Done& done) {
   std::vector<replica::AbandonedWrite> writes = replica_.abandoned_writes();
   if (writes.empty()) return done(sql::TableSet());
   const Result<> queued = pool_.submit(

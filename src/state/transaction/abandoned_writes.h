@@ -29,7 +29,7 @@ class AbandonedWrites {
   // Calls `done` once, possibly before it returns, with the tables of the writes that it has not waited for. `request`
   // must stay unchanged until then. Errors: Errc::Timeout with Cause::NotApplied, and those of the read pool.
   using Done = std::function<void(const Result<sql::TableSet>&)>;
-  void wait(const pb::Request& request, SteadyTime deadline, Done done);
+  void wait(const pb::Request& request, SteadyTime deadline, const Done& done);
 
  private:
   struct Conflict {
