@@ -103,10 +103,17 @@ def gofmt(files: list[str], fix: bool) -> list[str]:
 
 
 def go_vet(files: list[str]) -> list[str]:
-    """Only modules without dependencies: the others, and the programs of ./dev clients, need the network."""
+    """Only modules that have no dependencies, or whose dependencies are already downloaded, as by ./dev clients."""
+
+    def go(module: Path, *arguments: str) -> list[str]:
+        return run("env", "-C", module, "CGO_ENABLED=0", "GOPROXY=off", "go", *arguments)
+
+    def is_complete(module: Path) -> bool:
+        return "GOPROXY=off" not in "".join(go(module, "list", "-deps", "."))
+
     directories = sorted({TOP / os.path.dirname(name) for name in files})
-    modules = [one for one in directories if (one / "go.mod").exists() and not (one / "go.sum").exists()]
-    found = [(module, run("env", "-C", module, "CGO_ENABLED=0", "go", "vet", ".")) for module in modules]
+    modules = [one for one in directories if (one / "go.mod").exists() and is_complete(one)]
+    found = [(module, go(module, "vet", ".")) for module in modules]
     file_name = re.compile(r"(?:\./)?(\w+\.go:)")
     return [file_name.sub(rf"{module.relative_to(TOP)}/\1", one) for module, problems in found for one in problems]
 
