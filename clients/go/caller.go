@@ -3,6 +3,7 @@ package rqlitepp
 import (
 	"runtime"
 	"strings"
+	"sync"
 )
 
 // releasesConnection has the methods of database/sql that reach a statement of the driver. It is true for those whose
@@ -34,19 +35,50 @@ var releasesConnection = map[string]bool{
 // database/sql makes the same calls to a driver in all these cases, so only the stack differs. When it reports that
 // the connection has returned to the pool, the statement can no longer fail.
 func calledThroughPool() bool {
-	return releasesConnection[strings.TrimPrefix(nearestCaller(func(function string) bool {
-		_, found := releasesConnection[strings.TrimPrefix(function, "database/sql.")]
-		return found
-	}), "database/sql.")]
+	return releasesConnection[strings.TrimPrefix(poolCallers.nearest(), "database/sql.")]
 }
 
-// nearestCaller returns the full name of the innermost function on the stack that matches, or an empty string.
-func nearestCaller(matches func(function string) bool) string {
+var poolCallers = callerSearch{matches: func(function string) bool {
+	_, found := releasesConnection[strings.TrimPrefix(function, "database/sql.")]
+	return found
+}}
+
+// callerSearch finds functions on the stack. Any goroutine may use it.
+type callerSearch struct {
+	matches func(function string) bool
+
+	// Finding a name costs more than walking the stack. The size of the program bounds the cache.
+	mutex sync.Mutex
+	found map[uintptr]string // by return address; empty if it does not match
+}
+
+// nearest returns the full name of the innermost function that matches, or an empty string.
+func (s *callerSearch) nearest() string {
 	var callers [64]uintptr // wrappers of the driver add a few frames each
-	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
+	count := runtime.Callers(2, callers[:])
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if s.found == nil {
+		s.found = map[uintptr]string{}
+	}
+	for _, address := range callers[:count] {
+		function, isKnown := s.found[address]
+		if !isKnown {
+			function = s.resolve(address)
+			s.found[address] = function
+		}
+		if function != "" {
+			return function
+		}
+	}
+	return ""
+}
+
+func (s *callerSearch) resolve(address uintptr) string {
+	frames := runtime.CallersFrames([]uintptr{address})
 	for more := true; more; {
 		var frame runtime.Frame
-		if frame, more = frames.Next(); matches(frame.Function) {
+		if frame, more = frames.Next(); s.matches(frame.Function) {
 			return frame.Function
 		}
 	}

@@ -8,17 +8,20 @@ import "strings"
 const stockGORMAdvice = "GORM's SQLite dialect drops FOR UPDATE, which transaction_mode=read_committed depends on; " +
 	"use rqlitegorm.Open from the module rqlitepp/rqlitegorm, or transaction_mode=immediate"
 
+const gormOpen = "gorm.io/gorm.Open"
+
+var gormCallers = callerSearch{matches: func(function string) bool {
+	return function == gormOpen || strings.HasPrefix(function, "rqlitepp/rqlitegorm.")
+}}
+
 // isStockGORM recognizes the query with which a SQLite dialect other than ours initializes itself in gorm.Open.
 func isStockGORM(query string) bool {
-	const open = "gorm.io/gorm.Open"
-	return strings.Contains(query, "sqlite_version") && open == nearestCaller(func(function string) bool {
-		return function == open || strings.HasPrefix(function, "rqlitepp/rqlitegorm.")
-	})
+	return strings.Contains(query, "sqlite_version") && gormCallers.nearest() == gormOpen
 }
 
+var callersWithoutDialect = callerSearch{matches: func(function string) bool {
+	return strings.HasPrefix(function, "xorm.io/") || strings.HasPrefix(function, "github.com/riverqueue/")
+}}
+
 // callerNeedsWriteLock reports whether the transaction is begun by such a framework for which we have no dialect.
-func callerNeedsWriteLock() bool {
-	return nearestCaller(func(function string) bool {
-		return strings.HasPrefix(function, "xorm.io/") || strings.HasPrefix(function, "github.com/riverqueue/")
-	}) != ""
-}
+func callerNeedsWriteLock() bool { return callersWithoutDialect.nearest() != "" }
