@@ -23,6 +23,14 @@ def request(node: Node, method: str, path: str, **body: Any) -> Any:
     return json.loads(response)
 
 
+def printed_setting(stack: str) -> str:
+    """The first code in that row of the table "Connect"."""
+    row = re.search(rf"^\| \[{stack}][^|]*\|[^`\n]*`([^`]*)`", PAGE.read_text(encoding="utf-8"), re.M)
+    if not row:
+        raise RuntimeError(f"{PAGE} has no setting for {stack}")
+    return row[1]
+
+
 class ApplicationCluster(Cluster):
     """Three nodes from `rqlited init`, with `flags` in addition. Call stop() even if start() fails.
 
@@ -64,14 +72,11 @@ class ApplicationCluster(Cluster):
         wait_for(lambda: all(node.ready(path) for node in self.nodes), f"for {path} on all nodes of {self.folder}")
 
     def setting(self, stack: str) -> str:
-        """The first code in that row of the table "Connect", with this cluster's values for the placeholders."""
-        row = re.search(rf"^\| \[{stack}][^|]*\|[^`\n]*`([^`]*)`", PAGE.read_text(encoding="utf-8"), re.M)
-        if not row:
-            raise RuntimeError(f"{PAGE} has no setting for {stack}")
+        """The printed setting, with this cluster's values for the placeholders."""
         values = {"db1,db2,db3": self.hosts, "ca.pem": self.login.certificate, "SECRET": self.login.password}
         values |= {"USER": NAME, "DATABASE": NAME}
         placeholder = f'({"|".join(map(re.escape, values))})(?!":)'  # Django's key "USER" stays
-        return re.sub(placeholder, lambda found: values[found[0]], row[1])
+        return re.sub(placeholder, lambda found: values[found[0]], printed_setting(stack))
 
     def go_url(self, **changes: str | None) -> str:
         """A change of None removes that option."""

@@ -9,7 +9,7 @@ from pathlib import Path
 import tpcb
 from load import Outcome, with_costs
 from rows import Row
-from servers import TOP
+from servers import CLIENTS, TOP
 from stand import Stand
 
 GROUP = "drivers"
@@ -19,7 +19,7 @@ go 1.19
 
 require github.com/jackc/pgx/v5 v5.5.5
 
-replace rqlitepp => {TOP}/clients/go
+replace rqlitepp => {CLIENTS}/go
 """
 
 

@@ -35,6 +35,7 @@ class Outcome:
     still_ms: float | None = None  # a second, that the machine itself stood still
     beside: dict[str, float] = field(default_factory=dict)
     requests: int | None = None  # the exact number including the warm-up, if the load generator has one
+    details: dict[str, float] = field(default_factory=dict)  # for the table of the row's group
     note: str = ""  # how the run differed from the row's description
 
 

@@ -21,17 +21,16 @@ import time
 
 from load import WARMUP_SECONDS, Outcome, children_seconds, watch_stalls
 from security import Security
-from servers import TICKS, TOP, free_port, wait_for, wait_until_idle
+from servers import TICKS, TOP, free_port, process_cpu_seconds, wait_for, wait_until_idle
 
 PROGRAMS = "usr/lib/postgresql/*/bin"
 UNPACKED = os.path.join(TOP, "build/debian/postgresql")  # by ./dev bench, if the package is not installed
 STANDBYS = ("standby1", "standby2")
-SETTINGS = f"""
+SETTINGS = """
 listen_addresses = '127.0.0.1'
 unix_socket_directories = ''
 fsync = on
 synchronous_commit = on
-synchronous_standby_names = 'ANY 1 ({", ".join(STANDBYS)})'
 shared_buffers = 1GB
 checkpoint_timeout = 1d
 max_wal_size = 16GB
@@ -48,8 +47,10 @@ def find_programs(root: str) -> str:
 class Postgres:
     """Call stop() even if start() fails. The servers run as `nobody` if the caller is root."""
 
-    def __init__(self, folder: str, tls: bool = False) -> None:
+    def __init__(self, folder: str, tls: bool = False, alone: bool = False) -> None:
         self.folder, self.tls = folder, tls
+        self.standbys = () if alone else STANDBYS
+        self.certificate = ""  # with TLS, after start()
         self.programs = find_programs("/")
         self.account = pwd.getpwnam("nobody") if os.geteuid() == 0 else None
         self.servers: dict[int, subprocess.Popen[bytes]] = {}  # by port; the primary is first
@@ -72,23 +73,26 @@ class Postgres:
         self.run("initdb", "--no-sync", "--no-locale", "-U", "postgres", "-A", "md5", "--pwfile=password", "primary")
         with open(os.path.join(self.folder, "primary/postgresql.conf"), "a") as file:
             file.write(SETTINGS + (self._tls_settings() if self.tls else ""))
+            if self.standbys:
+                file.write(f"synchronous_standby_names = 'ANY 1 ({', '.join(self.standbys)})'\n")
         self._start_server("primary", self.port)
         source = f"--port={replication_port or self.port}"
-        for name in STANDBYS:
+        for name in self.standbys:
             self.run("pg_basebackup", source, "--no-sync", "--checkpoint=fast", "-R", "-C", "--slot", name, "-D", name)
             self._start_server(name, free_port())
-        wait_for(lambda: self._count_standbys("true") == len(STANDBYS), "for the synchronous standbys")
+        wait_for(lambda: self._count_standbys("true") == len(self.standbys), "for the synchronous standbys")
 
     def _tls_settings(self) -> str:
         """The standbys prefer TLS, so they use it too."""
         security = Security(self.folder)
+        self.certificate = security.certificate
         shutil.chown(security.key, os.stat(self.folder).st_uid)
         return f"ssl = on\nssl_cert_file = '{security.certificate}'\nssl_key_file = '{security.key}'\n"
 
     def url(self, port: int | None = None) -> str:
-        mode = "require" if self.tls else "disable"
+        mode = f"verify-full&sslrootcert={self.certificate}" if self.tls else "disable"
         password = self.environment["PGPASSWORD"]
-        return f"postgres://postgres:{password}@127.0.0.1:{port or self.port}/postgres?sslmode={mode}"
+        return f"postgresql://postgres:{password}@127.0.0.1:{port or self.port}/postgres?sslmode={mode}"
 
     def _prepare_folder(self) -> None:
         os.mkdir(self.folder, 0o700)
@@ -164,18 +168,18 @@ class Postgres:
         wait_for(lambda: self.sql(query, port) == ["t"], "for a standby to replay the WAL")
 
     def cpu_seconds(self) -> float:
-        """The CPU time of all three servers, including their backends that have exited."""
+        """The CPU time of all servers, including their backends that have exited."""
         postmasters = {server.pid for server in self.servers.values()}
-        ticks = 0
+        seconds = 0.0
         for path in glob.glob("/proc/[0-9]*/stat"):
             try:
                 with open(path) as file:
                     fields = file.read().rsplit(")", 1)[1].split()
+                if (pid := int(path.split("/")[2])) in postmasters or int(fields[1]) in postmasters:
+                    seconds += process_cpu_seconds(pid) + (int(fields[13]) + int(fields[14])) / TICKS
             except OSError:
                 continue  # the process has exited
-            if int(path.split("/")[2]) in postmasters or int(fields[1]) in postmasters:
-                ticks += sum(map(int, fields[11:15]))
-        return ticks / TICKS
+        return seconds
 
     def pgbench(self, script: str, clients: int, seconds: int, *options: str) -> tuple[Outcome, int]:
         """Returns the measurement and the number of commits, which includes those of the warm-up."""

@@ -6,6 +6,7 @@ from statistics import median
 
 from load import Outcome
 from rows import Row
+from statements import COSTS, ratio_name
 from tpcb import CONFLICTS
 
 
@@ -116,10 +117,25 @@ def postgres_table(results: dict[Row, list[Outcome]], others: dict[Row, list[Out
         line = [row.does, rate(runs), rate(baselines[row.beside]), beside(runs)[ratio].text()]
         line.append(short(conflicts) + " %" if conflicts else "")
         lines.append(line + ([rate(others[row]), beside(others[row])[ratio].text()] if others else []))
+    return "\n".join(aligned(lines) + ["\n* " + note for note in sorted(footnotes)])
+
+
+def statements_table(results: dict[Row, list[Outcome]]) -> str:
+    """A Markdown table of the group `statements`."""
+    lines = [["row", *(title for cost in COSTS for title in (cost, "ratio"))]]
+    for row, runs in results.items():
+        lines.append([row.name])
+        for cost in COSTS:
+            both = (Figure.of([run.details[f"{system} {cost}"] for run in runs]) for system in ("rqlite", "postgres"))
+            lines[-1] += ["; ".join(map(short, both)), beside(runs)[ratio_name(cost)].text()]
+    return "\n".join([*aligned(lines), "", "Microseconds per operation: ours; PostgreSQL's."])
+
+
+def aligned(lines: list[list[str]]) -> list[str]:
+    """The lines of a Markdown table. The first has the titles."""
     widths = [max(map(len, column)) for column in zip(*lines)]
-    lines.insert(1, ["-" * width for width in widths])
-    text = ["| %s |" % " | ".join(cell.ljust(width) for cell, width in zip(line, widths)) for line in lines]
-    return "\n".join(text + ["\n* " + note for note in sorted(footnotes)])
+    lines = [lines[0], ["-" * width for width in widths], *lines[1:]]
+    return ["| %s |" % " | ".join(cell.ljust(width) for cell, width in zip(line, widths)) for line in lines]
 
 
 def shortfalls(floors: str, results: dict[Row, list[Outcome]]) -> list[str]:

@@ -26,10 +26,11 @@ from postgres_rows import POSTGRES
 from rows import ROWS, Row
 from servers import BIN, TOP
 from stand import Stand, sqlite_rates, sync_ms
+from statements import STATEMENTS
 from tpcc import TPCC
 
 DEFAULT = ROWS + PATHS + POSTGRES + DRIVERS
-ALL = DEFAULT + TPCC + DATABASES + HISTORY + LARGE
+ALL = DEFAULT + STATEMENTS + TPCC + DATABASES + HISTORY + LARGE
 FLOORS = os.path.join(TOP, "tests/perf/floors.txt")
 
 
@@ -55,7 +56,7 @@ def progress(text: str) -> None:
 
 def one_round(rows: list[Row], stands: list[Stand], folder: str, told: str) -> list[dict[Row, Outcome]]:
     """Each row once on each stand; whose turn is first changes."""
-    sqlite = sqlite_rates(folder)
+    sqlite = sqlite_rates(folder) if any(row.sqlite for row in rows) else {}
     outcomes: list[dict[Row, Outcome]] = [{} for _ in stands]
     for number, row in enumerate(rows):
         progress("%s: %s (%d of %d)" % (told, row.name, number + 1, len(rows)))
@@ -95,7 +96,7 @@ def parser() -> argparse.ArgumentParser:
         "rows",
         nargs="*",
         metavar="ROW",
-        help="name, pattern ('insert*') or group; none: all but tpcc, databases, history, large, huge",
+        help="name, pattern ('insert*') or group; none: all but statements, tpcc, databases, history, large, huge",
     )
     made.add_argument("--quick", action="store_true", help="one run, a second a row")
     made.add_argument("--runs", type=int, metavar="N", help="how many; shown are medians and half of the range (5)")
@@ -152,7 +153,10 @@ def main() -> int:
         told = [{row.name: [asdict(run) for run in runs_of] for row, runs_of in r.items()} for r in results]
         with open(options.json, "w") as f:
             json.dump({"commit": commit, "programs": dict(zip(binaries, told))}, f, indent=1)
-    print(report.markdown(results[0]) if options.markdown else report.table(results[0]))
+    if general := {row: outcomes for row, outcomes in results[0].items() if row not in STATEMENTS}:
+        print(report.markdown(general) if options.markdown else report.table(general))
+    if statements := {row: outcomes for row, outcomes in results[0].items() if row in STATEMENTS}:
+        print(report.statements_table(statements))
     if options.against:
         print(report.versus(results[0], results[1]))
     if any(row.baseline for row in rows):

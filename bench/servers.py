@@ -17,6 +17,7 @@ from security import Login, Security
 
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BIN = os.environ.get("RQ_BIN") or os.path.join(TOP, "build/release/bin")
+CLIENTS = os.path.join(TOP, os.environ.get("RQLITE_CLIENTS") or "clients")  # the drivers that are measured
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
@@ -31,6 +32,11 @@ def free_port(consecutive: int = 1) -> int:
             return port
         except OSError:
             pass
+
+
+def process_cpu_seconds(pid: int) -> float:
+    """Of all threads. /proc has only ticks of 10 ms, so this reads the clock that clock_getcpuclockid returns."""
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def wait_for(condition: Callable[[], bool], what: str, seconds: float = 60) -> None:
@@ -113,8 +119,8 @@ class Node:
             return f.read()
 
     def cpu_seconds(self) -> float:
-        fields = self._proc("stat").rsplit(")", 1)[1].split()
-        return (int(fields[11]) + int(fields[12])) / TICKS
+        assert self.process
+        return process_cpu_seconds(self.process.pid)
 
     def memory_mb(self) -> float:
         """Its own: without the program and the mapped database, which the system may drop."""

@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import time
+from contextlib import ExitStack
 
 from application_cluster import ApplicationCluster
 from load import Load, Outcome, measured, wrk
@@ -18,6 +19,8 @@ KINDS: dict[str, tuple[int, list[str]]] = {
     "paths": (3, []),
     "spread": (3, []),
     "secure": (3, []),
+    "statements": (1, ["-fk"]),
+    "statements-secure": (1, ["-fk"]),
 }
 BARE = wrk(("/readyz?noleader", ""))  # the HTTP server with next to nothing behind it
 
@@ -31,7 +34,8 @@ class Stand:
         self.bare: dict[tuple[Node, int], tuple[float, float]] = {}
         self.number = 0
         self._applications: dict[bool, ApplicationCluster] = {}  # by whether it enforces foreign keys
-        self._postgres: dict[bool, Postgres] = {}  # by whether it has TLS
+        self._postgres: dict[tuple[bool, bool], Postgres] = {}  # by the arguments of postgres()
+        self.clients = ExitStack()  # programs that run for more than one row; they end before the servers
 
     def new_folder(self) -> str:
         self.number += 1
@@ -40,7 +44,7 @@ class Stand:
     def cluster(self, kind: str) -> Cluster:
         if kind not in self.clusters:
             size, flags = KINDS[kind]
-            secure = kind == "secure"
+            secure = kind.endswith("secure")
             made = self.clusters[kind] = Cluster(self.binary, self.new_folder(), size, *flags, secure=secure)
             made.leader.sql(
                 "CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)",
@@ -56,13 +60,13 @@ class Stand:
             self._applications[foreign_keys].start()
         return self._applications[foreign_keys]
 
-    def postgres(self, tls: bool = False) -> Postgres:
-        if tls not in self._postgres:
+    def postgres(self, tls: bool = False, alone: bool = False) -> Postgres:
+        if (tls, alone) not in self._postgres:
             for folder in (os.path.dirname(self.folder), self.folder):
                 os.chmod(folder, 0o711)  # PostgreSQL may run as another user
-            self._postgres[tls] = Postgres(self.new_folder(), tls)
-            self._postgres[tls].start()
-        return self._postgres[tls]
+            self._postgres[tls, alone] = Postgres(self.new_folder(), tls, alone)
+            self._postgres[tls, alone].start()
+        return self._postgres[tls, alone]
 
     def bare_rate(self, node: Node, connections: int) -> float:
         """Of a handler that does nothing, on that node, at most ten seconds ago."""
@@ -83,6 +87,7 @@ class Stand:
         return outcome
 
     def stop(self) -> None:
+        self.clients.close()
         for postgres in self._postgres.values():
             postgres.stop()
         for cluster in (*self.clusters.values(), *self._applications.values()):
