@@ -9,6 +9,8 @@ from rows import Row
 from statements import COSTS, ratio_name
 from tpcb import CONFLICTS
 
+SERVER_CPU = ratio_name("server CPU")  # per request or commit, of all servers
+
 
 @dataclass(frozen=True)
 class Figure:
@@ -102,7 +104,7 @@ def versus(results: dict[Row, list[Outcome]], others: dict[Row, list[Outcome]]) 
 def postgres_table(results: dict[Row, list[Outcome]], others: dict[Row, list[Outcome]] | None = None) -> str:
     """A Markdown table of the rows that are compared with PostgreSQL. `others` are the results of --against."""
     baselines = {row.name: runs for row, runs in results.items() if row.baseline}
-    head = ["work", "ours/s", "PostgreSQL/s", "ratio", "conflicts"]
+    head = ["work", "ours/s", "PostgreSQL/s", "ratio", "servers' CPU ratio", "conflicts"]
     lines = [head + (["other/s", "other's ratio"] if others else [])]
     footnotes = set()
 
@@ -115,6 +117,7 @@ def postgres_table(results: dict[Row, list[Outcome]], others: dict[Row, list[Out
             continue
         ratio, conflicts = "of %s" % row.beside, beside(runs).get(CONFLICTS)
         line = [row.does, rate(runs), rate(baselines[row.beside]), beside(runs)[ratio].text()]
+        line.append(cpu.text() if (cpu := beside(runs).get(SERVER_CPU)) else "")
         line.append(short(conflicts) + " %" if conflicts else "")
         lines.append(line + ([rate(others[row]), beside(others[row])[ratio].text()] if others else []))
     return "\n".join(aligned(lines) + ["\n* " + note for note in sorted(footnotes)])

@@ -22,6 +22,7 @@ from history import HISTORY
 from large import LARGE
 from load import Outcome
 from paths import PATHS
+from pauses import PAUSES
 from postgres_rows import POSTGRES
 from rows import ROWS, Row
 from servers import BIN, TOP
@@ -30,7 +31,7 @@ from statements import STATEMENTS
 from tpcc import TPCC
 
 DEFAULT = ROWS + PATHS + POSTGRES + DRIVERS
-ALL = DEFAULT + STATEMENTS + TPCC + DATABASES + HISTORY + LARGE
+ALL = DEFAULT + STATEMENTS + TPCC + PAUSES + DATABASES + HISTORY + LARGE
 FLOORS = os.path.join(TOP, "tests/perf/floors.txt")
 
 
@@ -77,11 +78,15 @@ def one_round(rows: list[Row], stands: list[Stand], folder: str, told: str) -> l
                     outcome.beside["medians at p99"] = outcome.p99_ms / outcome.p50_ms
             if "insert100" in row.name and outcome.cpu_us:
                 outcome.beside["us of CPU per row"] = outcome.cpu_us / 100
+    baselines = {row.name for row in rows if row.baseline}
     for of_stand in outcomes:
-        values = {row.name: outcome.value for row, outcome in of_stand.items()}
+        by_name = {row.name: outcome for row, outcome in of_stand.items()}
         for row, outcome in of_stand.items():
             if row.beside:
-                outcome.beside["of " + row.beside] = outcome.value / values[row.beside]
+                other = by_name[row.beside]
+                outcome.beside["of " + row.beside] = outcome.value / other.value
+                if row.beside in baselines and outcome.cpu_us and other.cpu_us:
+                    outcome.beside[report.SERVER_CPU] = outcome.cpu_us / other.cpu_us
     return outcomes
 
 
@@ -96,7 +101,7 @@ def parser() -> argparse.ArgumentParser:
         "rows",
         nargs="*",
         metavar="ROW",
-        help="name, pattern ('insert*') or group; none: all but statements, tpcc, databases, history, large, huge",
+        help="name, pattern ('insert*') or group; none: all but statements, tpcc, pauses, databases, history, large, huge",
     )
     made.add_argument("--quick", action="store_true", help="one run, a second a row")
     made.add_argument("--runs", type=int, metavar="N", help="how many; shown are medians and half of the range (5)")

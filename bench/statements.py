@@ -1,7 +1,7 @@
 """The group `statements`: one warm client of each of our drivers on one node, beside that language's PostgreSQL driver.
 
-The module statements_LANGUAGE has a function command(), which builds a program and returns its command line. The program
-gets our URL and a libpq URL as further arguments, and opens one connection to each. For each line
+The module statements_LANGUAGE has a function command(), which builds a program and returns its command line. The
+program gets our URL and a libpq URL as further arguments, and opens one connection to each. For each line
 `rqlite|postgres WORK SECONDS` of its standard input, it repeats that work for so long, and prints one line
 `{"operations": N, "seconds": S, "cpu_seconds": C, "sum": X}`. The CPU time is that of the whole process.
 
