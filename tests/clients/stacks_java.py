@@ -28,17 +28,18 @@ class Maven:
     examples: dict[str, str] = field(default_factory=dict)  # from a class name to a heading of the manual
 
     def install(self, folder: str) -> tuple[list[str], str]:
-        repository = Path(folder).parent / "maven"
-        maven = ["env", "MAVEN_OPTS=" + " ".join(JVM_OPTIONS), tool("mvn"), "-q", f"-Dmaven.repo.local={repository}"]
+        repository = f"-Dmaven.repo.local={Path(folder).parent / 'maven'}"
+        environment = ["env", "MAVEN_OPTS=" + " ".join(JVM_OPTIONS)]
+        maven = [*environment, tool("mvn"), "-q", repository]
         shutil.copytree(Path(HERE, self.source), folder, dirs_exist_ok=True)
         for name, heading in self.examples.items():
             Path(folder, name + ".java").write_text(driver_example(heading, "java.md"))
         build([str(TOP / "clients/java/build"), "driver.jar"], folder)
+        install = [*maven, "-B", "org.apache.maven.plugins:maven-install-plugin:3.1.3:install-file"]
         if "rqlitepp-hibernate" in Path(folder, "pom.xml").read_text():
-            shutil.copytree(TOP / "clients/java/hibernate", Path(folder, "hibernate"), dirs_exist_ok=True)
-            build([*maven, "-B", "-f", "hibernate", "install"], folder)
-        install = ["org.apache.maven.plugins:maven-install-plugin:3.1.3:install-file", "-Dfile=driver.jar"]
-        call("mvn", [*maven, "-B", *install, "dependency:build-classpath", "-Dmdep.outputFile=path"], folder)
+            build([*environment, str(TOP / "clients/java/hibernate/build"), "dialect.jar", repository], folder)
+            call("mvn", [*install, "-Dfile=dialect.jar"], folder)
+        call("mvn", [*install, "-Dfile=driver.jar", "dependency:build-classpath", "-Dmdep.outputFile=path"], folder)
         path = Path(folder, "path").read_text()
         javac = ["javac", *("-J" + option for option in JVM_OPTIONS), "-encoding", "UTF-8", "-parameters"]
         build([*javac, "-cp", path, "-d", "classes", *map(str, Path(folder).glob("*.java"))], folder)
