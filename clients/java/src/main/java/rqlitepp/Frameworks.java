@@ -1,6 +1,8 @@
 package rqlitepp;
 
 import java.sql.SQLException;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 
 /**
  * A framework's SQLite dialect assumes serializable transactions, so it omits FOR UPDATE. In READ COMMITTED, that would
@@ -9,6 +11,10 @@ import java.sql.SQLException;
 final class Frameworks {
     /** Enough for the driver, a pool and a few wrappers. */
     private static final int FRAMES_MAX = 40;
+    private static final int KNOWN_STATEMENTS_MAX = 1000;
+    private static final int KNOWN_CHARACTERS_MAX = 4000;
+    /** Those with which other callers than Flyway have begun a transaction. */
+    private static final Set<String> KNOWN_STATEMENTS = ConcurrentHashMap.newKeySet();
 
     private Frameworks() {
     }
@@ -22,10 +28,23 @@ final class Frameworks {
         }
     }
 
-    /** Whether the statement comes from Flyway, which relies on its transaction to exclude other migrations. */
-    static boolean callerNeedsWriteLock() {
-        return StackWalker.getInstance().walk(frames -> frames.limit(FRAMES_MAX)
+    /**
+     * Whether the first statement of a transaction comes from Flyway, which relies on that transaction to exclude other
+     * migrations. It begins with a query of its own, so the stack is examined only once for each statement.
+     */
+    static boolean callerNeedsWriteLock(String statement) {
+        if (KNOWN_STATEMENTS.contains(statement)) {
+            return false;
+        }
+        boolean isFlyway = StackWalker.getInstance().walk(frames -> frames.limit(FRAMES_MAX)
                 .anyMatch(frame -> frame.getClassName().startsWith("org.flywaydb.")));
+        if (!isFlyway && statement.length() <= KNOWN_CHARACTERS_MAX) {
+            if (KNOWN_STATEMENTS.size() >= KNOWN_STATEMENTS_MAX) {
+                KNOWN_STATEMENTS.clear();
+            }
+            KNOWN_STATEMENTS.add(statement);
+        }
+        return isFlyway;
     }
 
     private static boolean isPresent(String className) {

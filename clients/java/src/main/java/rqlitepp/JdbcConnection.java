@@ -105,7 +105,7 @@ final class JdbcConnection extends ConnectionDefaults {
         start(deadline, sql);
         try {
             if (mayBegin && !session.inTransaction() && isTransactional(sql)) {
-                session.run(deadline, "BEGIN " + nextMode());
+                session.run(deadline, "BEGIN " + nextMode(sql));
             }
             return session.execute(deadline, sql, body);
         } catch (Failure e) {
@@ -113,14 +113,14 @@ final class JdbcConnection extends ConnectionDefaults {
         }
     }
 
-    private String nextMode() {
+    private String nextMode(Sql first) {
         if (readOnly) {
             return "TRANSACTION READONLY";
         }
         if (!settings.isReadCommitted()) {
             return settings.transactionMode.toUpperCase(Locale.ROOT);
         }
-        boolean isEnough = isolation == TRANSACTION_READ_COMMITTED && !Frameworks.callerNeedsWriteLock();
+        boolean isEnough = isolation == TRANSACTION_READ_COMMITTED && !Frameworks.callerNeedsWriteLock(first.text());
         return isEnough ? "READ COMMITTED" : "IMMEDIATE";
     }
 
