@@ -117,11 +117,18 @@ def replace_drivers(tree: Path) -> None:
     (tree / "build").symlink_to(TOP / "build")  # for the TypeScript compiler
 
 
+def split_import(statement: ast.stmt) -> list[ast.stmt]:
+    """A name that is added to an import does not change the other names."""
+    if not isinstance(statement, ast.ImportFrom):
+        return [statement]
+    return [ast.ImportFrom(statement.module, [name], statement.level) for name in statement.names]
+
+
 def parts_of(path: Path) -> set[str]:
     """The top-level statements of a Python file, the examples of a page, or else the whole text."""
     text = path.read_text() if path.exists() else ""
     if path.suffix == ".py":
-        return {ast.unparse(statement) for statement in ast.parse(text).body}
+        return {ast.unparse(part) for statement in ast.parse(text).body for part in split_import(statement)}
     return set(re.findall(r"^```.*?^```", text, re.M | re.S)) if path.suffix == ".md" else {text}
 
 

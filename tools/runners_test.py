@@ -110,6 +110,8 @@ class ReleasesTest(unittest.TestCase):
             ({"scenarios_test.py": f"{script}# a comment\ndef test_c(): pass\n", "java/Adapter.java": "new"}, []),
             ({"scenarios_test.py": script.replace("run(2)", "prepare(); run(2)")}, ["test_b"]),
             ({"scenarios_test.py": script.replace("test_a", "disabled")}, ["test_a"]),
+            ({"scenarios_test.py": script.replace("import run", "import new, run")}, []),
+            ({"scenarios_test.py": script.replace("import run", "import new as run")}, None),
             ({"adapters.py": "run = repr\n"}, None),
             ({"go/main.go": "new"}, None),
         ):

@@ -3,7 +3,7 @@
 import contextlib
 import re
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
@@ -17,6 +17,7 @@ class Application:
 
     cluster: SecureCluster
     secret: str
+    databases: list[str] = field(default_factory=lambda: ["shop"])
 
     def adapt(self, text):
         """Replaces the placeholders in an example of the manual."""
@@ -41,6 +42,14 @@ class Application:
         assert row, f"docs/application.md has no setting for {stack}"
         return self.adapt(row[1])
 
+    def add_database(self, name):
+        """The user then reaches this one too."""
+        node = self.cluster.any()
+        assert node.request("PUT", f"/databases/{name}")[0] == 201
+        self.databases.append(name)
+        perms = [f"{permission}@{each}" for each in self.databases for permission in ("query", "execute")]
+        node.json("PUT", "/access/users/shop", {"perms": perms, "database": "shop"})
+
     def rows(self, sql):
         """Without a driver."""
         (result,) = self.cluster.any().json("POST", "/d/shop/db/query?level=linearizable", [sql])["results"]
@@ -57,10 +66,10 @@ class Application:
 
 
 @contextlib.contextmanager
-def application(flags=("-tx-turn-timeout=1h",)):
-    """Three nodes from `rqlited init`, with TLS, users and foreign keys. The default flags suit a busy machine, which
+def application(flags=("-tx-turn-timeout=1h",), size=3):
+    """Nodes from `rqlited init`, with TLS, users and foreign keys. The default flags suit a busy machine, which
     makes clients idle."""
-    with SecureCluster(args=flags, history=False) as cluster:
+    with SecureCluster(size, flags, history=False) as cluster:
         commands = ["-e", ".create shop", "-e", ".user add shop query@shop execute@shop --database shop"]
         try:
             yield Application(cluster, re.search(r"secret: +(\S+)", cluster.start().shell(*commands))[1])

@@ -5,8 +5,6 @@ import http.client
 import http.server
 import threading
 
-REFUSALS = {"overloaded": ("X-Rqlite-Overloaded", "true"), "retry_after": ("Retry-After", "1")}
-
 
 class FaultProxy:
     def __init__(self, nodes):
@@ -31,8 +29,8 @@ class FaultProxy:
 
     def inject(self, text, fault, then=None):
         """For the next POST with this text in its body. `fault`: lose_request, lose_response, delay (until
-        deliver_delayed(); the client sees its connection end), bad_gateway (502 instead of the response) or one of
-        REFUSALS (503 from a busy node). `then` runs before the client notices."""
+        deliver_delayed(); the client sees its connection end) or bad_gateway (502 instead of the response). `then`
+        runs before the client notices."""
         self.faults.append((text.encode(), fault, then))
 
     def deliver_delayed(self):
@@ -74,13 +72,11 @@ class FaultProxy:
                 fault, then = proxy.take_fault(body) if self.command == "POST" else (None, None)
                 if fault == "delay":
                     proxy.delayed.append(forward)
-                status, headers, content = (0, [], b"") if fault in ("lose_request", "delay", *REFUSALS) else forward()
+                status, headers, content = (0, [], b"") if fault in ("lose_request", "delay") else forward()
                 if then:
                     then()
                 if fault == "bad_gateway":
                     status, headers, content = 502, [], b"Bad Gateway"
-                elif fault in REFUSALS:
-                    status, headers, content = 503, [("X-Rqlite-Effect", "none"), REFUSALS[fault]], b"busy"
                 elif fault:
                     self.close_connection = True
                     return
@@ -93,5 +89,30 @@ class FaultProxy:
                 self.wfile.write(content)
 
             do_GET = do_POST
+
+        return Handler
+
+
+class BusyProxy(FaultProxy):
+    """It responds to the next POST as a busy node does, once for each header in `refusals`."""
+
+    def __init__(self, nodes):
+        super().__init__(nodes)
+        self.refusals = []
+
+    def handler_for(self, node):
+        proxy = self
+
+        class Handler(super().handler_for(node)):
+            def do_POST(self):
+                if not proxy.refusals:
+                    super().do_POST()
+                    return
+                proxy.requests.append((node, self.path, self.rfile.read(int(self.headers["Content-Length"])).decode()))
+                self.send_response_only(503)
+                for header in (proxy.refusals.pop(), ("X-Rqlite-Effect", "none"), ("Content-Length", "4")):
+                    self.send_header(*header)
+                self.end_headers()
+                self.wfile.write(b"busy")
 
         return Handler

@@ -25,18 +25,20 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import ordinary_use
 from adapters import Driver
-from fault_proxy import REFUSALS, FaultProxy
+from fault_proxy import BusyProxy, FaultProxy
 
 HERE = Path(__file__).resolve().parent
-sys.path += [str(HERE.parent / "cluster"), str(HERE.parent / "clients")]
+sys.path.append(str(HERE.parent / "cluster"))
 from harness import SHORT_TIMEOUTS, Cluster, run_tests, wait_for  # noqa: E402
-from recommended import application  # noqa: E402
 from secure_nodes import Authority  # noqa: E402
 
 LOSSES = ("lose_request", "lose_response", "bad_gateway")
 INSERT = "INSERT INTO t(v) VALUES(?)"
 resources = contextlib.ExitStack()
+resources.enter_context(ordinary_use.resources)
+globals().update({name: test for name, test in vars(ordinary_use).items() if name.startswith("test_")})
 
 
 @functools.cache
@@ -121,19 +123,6 @@ def test_tls_users_and_named_databases():
             wait_for(waits_until_its_timeout, "probes with TLS", 90)
         assert "the option ca" in failure_of(url)["message"]
         assert failure_of(trusting.replace("p%40", "x"))["error"] == "SQLITE_AUTH"
-
-
-def test_the_recommended_url_survives_a_failover_of_a_cluster_from_rqlited_init():
-    stack = "TypeScript" if os.environ.get("RQ_DRIVER") == "typescript" else "Go"  # all drivers accept Go's URL
-    with application([*SHORT_TIMEOUTS, "-tx-turn-timeout=1h"]) as shop, Driver(shop.setting(stack)) as driver:
-        driver.run("CREATE TABLE t(id INTEGER PRIMARY KEY, v REFERENCES t)")
-        assert driver.error(INSERT, 9)[0] == "SQLITE_CONSTRAINT_FOREIGNKEY"
-        driver.run("BEGIN")
-        driver.run(INSERT, 1)
-        shop.kill_leader()
-        driver.run(INSERT, 1)
-        driver.run("COMMIT")
-        assert shop.rows("SELECT id, v FROM t") == [[1, 1], [2, 1]]
 
 
 def test_an_autocommit_statement_runs_once_whatever_is_lost():
@@ -479,6 +468,23 @@ def test_read_committed_needs_no_replay_until_it_has_the_lock():
         assert stored(cluster) == [*LOSSES, "delay"]
 
 
+def test_read_committed_continues_after_a_refused_wait_although_its_request_arrives_again():
+    with Cluster(1, ["-tx-turn-timeout", "1h", "-tx-timeout", "5s"]) as cluster:
+        node = cluster.start().leader()
+        node.execute("CREATE TABLE t(id INTEGER PRIMARY KEY, v)")
+        with FaultProxy([node]) as proxy, Driver(f"rqlite://{proxy.hosts}?replay=off") as driver:
+            holder = node.json("POST", "/db/session", ["PRAGMA migration_timeout=3600000", "BEGIN", "DELETE FROM t"])
+            driver.run("BEGIN READ COMMITTED")
+            driver.run("SELECT count(*) FROM t")
+            assert driver.error(INSERT, "refused")[0] == "SQLITE_BUSY"
+            _, path, body = next(request for request in proxy.requests if "refused" in request[2])
+            node.json("POST", "/db/session?session=" + holder["session"], ["COMMIT"])
+            node.request("POST", path, body)  # as from a proxy that has sent it twice
+            driver.run(INSERT, "kept")
+            driver.run("COMMIT")
+        assert stored(cluster) == ["kept"]
+
+
 def test_for_update_takes_the_lock_and_an_idle_holder_yields_it_unless_replay_is_off():
     with Cluster(1, ["-tx-turn-timeout", "1s"]) as cluster:
         node = cluster.start().leader()
@@ -493,7 +499,7 @@ def test_for_update_takes_the_lock_and_an_idle_holder_yields_it_unless_replay_is
                 [[seen]] = driver.run("SELECT v FROM t WHERE rowid = 1 FOR UPDATE")["rows"]
                 assert node.json("GET", "/activity")["transactions"][0]["write_lock"]
                 node.execute(write)
-                response = driver.ask({"sql": "UPDATE t SET v = ? WHERE rowid = 1", "parameters": [seen + 10]})
+                response = driver.ask({"sql": f"UPDATE t SET v = {seen + 10} WHERE rowid = 1", "parameters": []})
                 assert response.get("error") == (None if continues else "TRANSACTION_ABORTED"), (write, response)
                 driver.run("COMMIT" if continues else "ROLLBACK")
         assert node.rows("SELECT v FROM t") == [[11], [1], [0]]
@@ -643,11 +649,13 @@ def test_a_connection_returns_to_the_leader_after_a_lost_response():
 
 
 def test_a_busy_node_is_not_left():
-    with scenario_on_the_leader() as (cluster, proxy, driver):
-        for fault in REFUSALS:
-            proxy.inject("INSERT", fault)
-            driver.run(INSERT, fault)
-        assert proxy.receivers("INSERT") == [cluster.leader()] * 4 and stored(cluster) == list(REFUSALS)
+    refusals = {"X-Rqlite-Overloaded": "true", "Retry-After": "1"}
+    with scenario() as (cluster, _, _), BusyProxy(cluster.nodes) as proxy, Driver("rqlite://" + proxy.hosts) as driver:
+        wait_for(lambda: node_of(proxy, driver) is cluster.leader(), "a connection to the leader")
+        for name, value in refusals.items():
+            proxy.refusals.append((name, value))
+            driver.run(INSERT, name)
+        assert proxy.receivers("INSERT") == [cluster.leader()] * 4 and stored(cluster) == list(refusals)
 
 
 def test_the_failure_of_one_connection_does_not_move_the_transaction_of_another():

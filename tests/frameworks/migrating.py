@@ -1,19 +1,19 @@
-"""Runs single migrations of Django and Alembic, without a project."""
+"""Runs single migrations of Django and Alembic, without a project, but with the manual's settings."""
 
+import ast
 import contextlib
 import functools
 import itertools
+from urllib.parse import urlsplit
 
 import django
-import rqlitepp
 import sqlalchemy as sa
 from alembic.migration import MigrationContext
 from alembic.operations import Operations
-from application import run_tests
+from application import application, run_tests
 from django.conf import settings
 from django.db import connections, migrations
 from django.db.migrations.state import ProjectState
-from harness import Cluster
 
 resources, numbers = contextlib.ExitStack(), itertools.count()
 FILE = {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}
@@ -22,14 +22,19 @@ django.setup()
 
 
 @functools.cache
-def node():
-    return resources.enter_context(Cluster(1, ["-tx-turn-timeout", "1h"])).start().leader()
+def shop():
+    return resources.enter_context(application(size=1))
 
 
 def new_database():
-    url = f"rqlite://{node().http_addr}/d{next(numbers)}"
-    rqlitepp.create_database(url)
-    return url
+    """Returns its URL for the driver itself."""
+    name = f"d{next(numbers)}"
+    shop().add_database(name)
+    return shop().setting("TypeScript").replace("/shop?", f"/{name}?")
+
+
+def name_of(url):
+    return urlsplit(url).path[1:]
 
 
 def raised(kind, function, *arguments, **options):
@@ -53,7 +58,7 @@ def django_database():
     """Connects the aliases "default" and "file" to empty databases. Returns the URL of the first."""
     url = new_database()
     connections["default"].close()
-    connections["default"].settings_dict.update(HOST=node().http_addr, NAME=url.rpartition("/")[2])
+    connections["default"].settings_dict.update(ast.literal_eval(shop().setting("Django")), NAME=name_of(url))
     for connection in connections.all():
         connection.connect()
     return url
@@ -74,11 +79,14 @@ def migrate(alias, state, *operations):
 
 
 @functools.cache
-def engine_of(url):
-    return sa.create_engine(url.replace("rqlite:", "sqlite+rqlitepp:"))
+def engine_of(url, default_mode):
+    if url.startswith("rqlites:"):
+        url = shop().setting("SQLAlchemy").replace("/shop?", f"/{name_of(url)}?")
+    return sa.create_engine(url.replace("&isolation_level=READ_COMMITTED", "") if default_mode else url)
 
 
-def revise(url, body):
-    with engine_of(url).connect() as connection:
+def revise(url, body, default_mode=False):
+    """In READ COMMITTED, a rebuild adds AUTOINCREMENT, so only the default mode gives the same table as a file."""
+    with engine_of(url, default_mode).connect() as connection:
         body(Operations(MigrationContext.configure(connection)))
         connection.commit()

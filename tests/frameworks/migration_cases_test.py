@@ -47,12 +47,12 @@ def refuses(connection, *values):
     return refused
 
 
-def batch(url, fill, **options):
+def batch(url, fill, default_mode=False, **options):
     def body(op):
         with op.batch_alter_table("t", **options) as operations:
             fill(operations)
 
-    revise(url, body)
+    revise(url, body, default_mode)
 
 
 def test_a_default_that_the_field_no_longer_has_does_not_reach_later_rows():
@@ -258,7 +258,7 @@ def test_the_arguments_of_a_batch_work_as_on_a_file():
         (swap, dict),
     ):
         url, connection = database(script)
-        batch(url, fill, recreate="always", **options())
+        batch(url, fill, default_mode=True, recreate="always", **options())
         path = resources.enter_context(tempfile.NamedTemporaryFile()).name
         with contextlib.closing(sqlite3.connect(path)) as plain:
             plain.executescript(script)
@@ -298,7 +298,7 @@ def test_a_rebuild_in_read_committed_adds_autoincrement_only_to_generated_keys()
     for key, expected in (("INTEGER PRIMARY KEY", 1), ("INT PRIMARY KEY", 0), ("INTEGER PRIMARY KEY REFERENCES p", 0)):
         url, connection = database(f"CREATE TABLE p(id TEXT PRIMARY KEY); CREATE TABLE t(id {key})")
         with warnings.catch_warnings(action="ignore"):
-            batch(url + "?isolation_level=READ_COMMITTED", lambda _: None, recreate="always")
+            batch(url, lambda _: None, recreate="always")
         assert rows(connection, "SELECT count(*) FROM sqlite_schema WHERE sql LIKE '%AUTOINCREMENT%'") == [(expected,)]
 
 

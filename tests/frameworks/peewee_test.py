@@ -41,8 +41,9 @@ def test_a_generated_key_is_never_stored_before_it_is_known():
         with database.atomic("CONCURRENT"):
             Street.create(city=City.create(country="cz"))
 
-    for options in ("", "?defer_rowid_error=on"):
+    for options in ("", "&defer_rowid_error=on"):
         database = connect(options)
+        Country.create(code="cz")
         assert "at COMMIT" in str(raised((peewee.NotSupportedError, rqlitepp.NotSupportedError), create_both))
         assert (City.select().count(), Street.select().count()) == (0, 0)
     with database.atomic("CONCURRENT"):

@@ -299,7 +299,7 @@ def test_random_alembic_batches_keep_what_they_do_not_mention():
             with op.batch_alter_table("t", recreate=dice.choice(["auto", "always"])) as batch:
                 fill(batch)
 
-        return fill and revise(url, body) is None
+        return fill and revise(url, body, default_mode=True) is None
 
     search(url, apply)
 
