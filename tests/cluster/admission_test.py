@@ -87,6 +87,29 @@ def test_a_setting_has_the_same_effect_for_every_permission_and_node():
                 assert direct.execute("SELECT count(*) FROM t").fetchall() == [(stored,)] and stored == 3
 
 
+def test_a_setting_of_a_read_only_user_does_not_reach_the_strong_reads_of_others():
+    users = [{"username": "*", "perms": ["status", "ready", "query"]}]
+    like = "SELECT 'a' LIKE 'A'"
+    with Cluster(1) as cluster:
+        path = Path(cluster.base, "users.json")
+        path.write_text(json.dumps(users))
+        node = cluster.nodes[0].start(extra=["-auth", str(path)]).wait_ready()
+        token = session(node, None, "PRAGMA case_sensitive_like=ON")["session"]
+        # The session takes the last two for writes, and SQLite does not.
+        kinds = [(token, like, [[0]]), (token, "INSERT INTO missing VALUES(1)", None), (token, "nonsense", None)]
+        requests = [request for kind in kinds for request in (kind, (None, like, [[1]]), (None, like, [[1]]))] * 30
+
+        def read(request):
+            return session(node, *request[:2], query="&level=strong")["results"][0].get("values")
+
+        def some_share_an_entry():
+            before = node.applied()
+            assert list(background.map(read, requests)) == [expected for *_, expected in requests]
+            return node.applied() - before < len(requests)
+
+        wait_for(some_share_an_entry, "an entry with several reads")
+
+
 def test_a_write_with_foreign_keys_waits_only_for_the_tables_that_it_changes():
     with Cluster(1, PATIENT) as cluster:
         node = with_tables(cluster)
@@ -150,6 +173,34 @@ def test_a_new_leader_can_stop_a_large_write_that_the_former_one_never_began():
         former.start().wait_ready()
         assert former.rows("SELECT count(*) FROM big", "strong") == [[0]]
         assert_equal_databases(cluster)
+
+
+def test_the_first_query_of_a_new_leader_waits_for_a_large_write_that_it_has_inherited():
+    def last_index(node):
+        return node.status()["store"]["raft"]["last_log_index"]
+
+    def count():
+        path = "/db/query?level=linearizable&linearizable_timeout=1h"
+        return wait_for(lambda: heir.json("POST", path, ["SELECT count(*) FROM big"], 120), "a response", 120, 0)
+
+    require_tracing()
+    with Cluster(4) as cluster:
+        former = with_tables(cluster)
+        heir, *others = cluster.followers()
+        cluster.settle()
+        before = last_index(heir)
+        for node in others:  # so only the heir's own first entry can commit the write
+            node.freeze()
+        background.submit(former.request, "POST", "/db/execute", [["INSERT INTO big VALUES(?)", "x" * 2 * MIB]])
+        wait_for(lambda: last_index(heir) > before, "the entry to arrive")
+        for node in (former, *others):
+            node.kill()
+        with apply_thread_stopped(heir):
+            query = background.submit(count)
+            for node in others:
+                node.start()
+            wait_for(lambda: heir.rows("SELECT count(*) FROM other", "linearizable"), "a read of another table", 60)
+        assert query.result()["results"][0]["values"] == [[1]]
 
 
 def test_a_transfer_during_a_long_write_fails_no_request_of_a_driver():

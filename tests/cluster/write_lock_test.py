@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """The write lock as any client of /db/session sees it: READ COMMITTED, FOR UPDATE, waiting, yielding and replays."""
 
+import contextlib
+import http.client
 import itertools
 import json
 import threading
@@ -163,6 +165,32 @@ def test_a_driver_waits_for_a_place_among_the_open_transactions():
         wait_for(lambda: len(transactions(node)) == 2, "the second to wait")
         first.run(INSERT, "COMMIT")
         assert second.result() == [[1]]
+
+
+def test_a_node_says_that_it_is_overloaded_at_its_limit_of_open_transactions():
+    with Cluster(2, ["-tx-max-open", "1", "-tx-timeout", "1h"]) as cluster:
+        Connection(with_table(cluster)).run("BEGIN", COUNT)
+        for node in cluster.nodes:
+            with contextlib.closing(http.client.HTTPConnection(node.http_addr, timeout=60)) as link:
+                link.request("POST", "/db/session", json.dumps(["BEGIN", COUNT]), {"Content-Type": "application/json"})
+                response = link.getresponse()
+                marks = [response.getheader(name) for name in ("X-Rqlite-Overloaded", "X-Rqlite-Effect")]
+                assert (response.status, marks) == (503, ["true", "none"]), response.getheaders()
+
+
+def test_the_statements_of_one_request_get_different_random_values():
+    insert, split = "INSERT INTO t(v) VALUES(random())", "PRAGMA query_only=0"
+    with Cluster(1) as cluster:
+        node = with_table(cluster)
+        for mode in ("IMMEDIATE", "CONCURRENT", "READ COMMITTED"):
+            client = Connection(node, DRIVER + "&transaction_id=" + uuid.uuid4().hex)
+            client.run(f"BEGIN {mode}", *[insert] * 3)
+            client.query = DRIVER
+            # The PRAGMA begins a new step. Statement 11 of the step at 2 must differ from statement 1 of that at 21.
+            for first in (1, 2):
+                client.run(*[insert] * first, split, *[insert] * 18, split, *[insert] * 3)
+            client.run("COMMIT")
+        assert node.rows("SELECT count(*), count(DISTINCT v) FROM t") == [[144, 144]]
 
 
 def test_a_replay_gets_the_time_and_random_values_only_of_its_own_request():
