@@ -89,11 +89,9 @@ def runs_of(release: Release) -> list[Run]:
 @contextlib.contextmanager
 def released_tree(release: Release, run: Run) -> Iterator[Path]:
     with tempfile.TemporaryDirectory(prefix="rq-release-") as directory:
-        extract(release.commit, Path(directory), "clients", "tests/cluster", "tests/drivers")
+        extract(release.commit, Path(directory), "clients", "docs", "tests/clients", "tests/cluster", "tests/drivers")
         if "typescript" in str(run):
-            extract(
-                release.commit, Path(directory), "LICENSE", "docs", "tests/clients", "tests/console", "tools/console"
-            )
+            extract(release.commit, Path(directory), "LICENSE", "tests/console", "tools/console")
         yield Path(directory)
 
 
@@ -147,7 +145,7 @@ def changed_tests(released: Path, current: Path, run: Run) -> list[str] | None:
         for part in parts_of(file) - parts_of(current / file.relative_to(released)):
             if not (test := file.suffix == ".py" and re.match(r"(?:@.*\n)*def (test_\w+)", part)):
                 return None
-            if file == script:
+            if file == script or not file.name.endswith("_test.py"):  # the script runs the tests of such a module
                 changed.append(test[1])
     return sorted(changed)
 

@@ -101,7 +101,7 @@ class ReleasesTest(unittest.TestCase):
         script = "from adapters import run\ndef test_a(): run(1)\ndef test_b(): run(2)\n"
         files = {
             "scenarios_test.py": script,
-            "adapters.py": "run = print\n",
+            "adapters.py": "run = print\ndef test_shared(): pass\n",
             "go/main.go": "go",
             "java/Adapter.java": "",
         }
@@ -112,6 +112,7 @@ class ReleasesTest(unittest.TestCase):
             ({"scenarios_test.py": script.replace("test_a", "disabled")}, ["test_a"]),
             ({"scenarios_test.py": script.replace("import run", "import new, run")}, []),
             ({"scenarios_test.py": script.replace("import run", "import new as run")}, None),
+            ({"adapters.py": "run = print\n"}, ["test_shared"]),
             ({"adapters.py": "run = repr\n"}, None),
             ({"go/main.go": "new"}, None),
         ):
