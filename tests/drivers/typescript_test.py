@@ -39,6 +39,11 @@ def test_the_parsers():
     node("", "parsers_test.mjs")
 
 
+def test_http():
+    with new_cluster() as cluster:
+        node(cluster.start().leader().http_addr, "http_test.mjs")
+
+
 def test_a_million_rows_need_less_than_100_mb():
     with new_cluster() as cluster:
         peak_mb = float(node(cluster.start().leader().http_addr, "million_rows.mjs"))

@@ -1,6 +1,7 @@
 import { type Deadline, untilAborted } from "./deadline";
 import { asError, GaveUp, INTERRUPTED, Lost, RqliteError, StaleToken, UNAVAILABLE } from "./errors";
-import { ConnectTimeout, type Link, type Request, type Response } from "./link";
+import type { Response } from "./http";
+import { ConnectTimeout, type Link, type Request } from "./link";
 import { Choice } from "./probes";
 import type { Settings } from "./url";
 
@@ -22,10 +23,8 @@ export class Cluster {
       const node = await this.#choose(link, deadline.signal);
       if (!node || deadline.signal?.aborted) throw new GaveUp("interrupted before a node was reached", INTERRUPTED);
       deadline.node = node;
-      const watch = this.choice.watch(this.settings, node);
-      const response = await link.exchange(node, request, deadline.signal, watch).catch(asError);
+      const response = await link.exchange(node, request, deadline.signal).catch(asError);
       if (!(response instanceof Error) && response.status === 200) return this.choice.responded(node);
-      if (response instanceof RqliteError) deadline.rejections = Infinity; // the response could not be stored
       const error = response instanceof Error ? response : failureOf(request, response, deadline);
       if (error instanceof RqliteError) throw error;
       const isOnlyBusy =

@@ -1,11 +1,10 @@
 // Which node to use, and whether it is alive. All clients of a thread share this knowledge.
 
 import { withTimeout } from "./deadline";
-import { Link, type Watch } from "./link";
+import { Link, SILENCE_MS, type Watch } from "./link";
 import { Spool } from "./spool";
 import type { Settings } from "./url";
 
-const SILENCE_MS = 500; // of a node, after which another connection checks that it is alive
 const PROBE_MS = 1000;
 const SEARCH_PAUSE_MS = 2000;
 const SEARCHES_PER_TERM = 3;
@@ -87,15 +86,18 @@ export class Choice {
   }
 
   /** A refusal is no failure: a node that is shutting down still finishes its requests. */
-  watch(settings: Settings, node: string): Watch {
-    return (onSilence) => {
+  watch(settings: Settings): Watch {
+    return (node, onSilence) => {
       let isWaiting = true;
+      let timer: NodeJS.Timeout | undefined;
       const check = async () => {
         const { begun, status } = recentProbe(settings, node);
-        if ((await status) === SILENT && !this.isOnlyBusy(node)) onSilence();
-        else if (isWaiting) timer = setTimeout(check, Math.max(1, begun + SILENCE_MS - performance.now()));
+        const isSilent = (await status) === SILENT && !this.isOnlyBusy(node);
+        if (!isWaiting) return;
+        if (isSilent) onSilence();
+        else timer = setTimeout(check, Math.max(1, begun + SILENCE_MS - performance.now()));
       };
-      let timer = setTimeout(check, SILENCE_MS);
+      void check();
       return () => {
         isWaiting = false;
         clearTimeout(timer);

@@ -65,7 +65,7 @@ export class Session {
     public owesForeignKeys = false, // it turns them on before its next statement outside of a transaction
   ) {
     this.#cluster = new Cluster(settings);
-    this.#link = new Link(settings);
+    this.#link = new Link(settings, this.#cluster.choice.watch(settings));
   }
 
   get inTransaction(): boolean {

@@ -21,15 +21,12 @@ export class Spool {
 
   constructor(private maySpill = false) {}
 
-  get hasSpilled(): boolean {
-    return this.#file !== undefined;
-  }
-
-  /** Once it has spilled, it keeps no reference to the chunk, which the caller may then free. */
-  append(chunk: Buffer): void {
+  /** Keeps no reference to the bytes. */
+  append(bytes: Buffer, begin = 0, end = bytes.length): void {
+    const chunk = bytes.subarray(begin, end);
     this.size += chunk.length;
     if (this.maySpill && this.size > MEMORY_BYTES_MAX) this.#spill(chunk);
-    if (this.#fileBytes < this.size) this.#chunks.push(this.hasSpilled ? Buffer.from(chunk) : chunk);
+    if (this.#fileBytes < this.size) this.#chunks.push(Buffer.from(chunk));
   }
 
   #spill(chunk: Buffer): void {
