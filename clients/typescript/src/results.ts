@@ -4,12 +4,12 @@ import type { IntMode, ResultSet, Row, Value } from "./api";
 import { JsonReader } from "./json";
 import type { Result } from "./reply";
 import type { Spool } from "./spool";
-import type { Statement } from "./statement";
+import type { Bound } from "./values";
 
 type Stored = null | string | number | bigint | { blob: string };
 
 export interface Outcome {
-  statement: Statement;
+  statement: Bound;
   result: Result;
   body: Spool;
 }

@@ -1,4 +1,4 @@
-import { randomBytes, randomInt } from "node:crypto";
+import { randomInt } from "node:crypto";
 import { Cluster } from "./cluster";
 import { Deadline, withTimeout } from "./deadline";
 import {
@@ -16,6 +16,7 @@ import {
   StaleToken,
   unknownOutcome,
 } from "./errors";
+import { randomId } from "./ids";
 import { Link } from "./link";
 import { Reply } from "./reply";
 import { Spool } from "./spool";
@@ -402,8 +403,4 @@ export class Session {
       this.token = reply.token;
     }
   }
-}
-
-function randomId(): string {
-  return randomBytes(16).toString("hex");
 }

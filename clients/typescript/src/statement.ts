@@ -12,9 +12,16 @@ const READS = ["SELECT", "VALUES", "EXPLAIN"];
 const CHANGES = ["INSERT", "REPLACE", "UPDATE", "DELETE"];
 const CONTROLS = ["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "ROLLBACK TO"];
 const PARAMETERS_MAX = 250_000; // above SQLite's limit
+const CACHED_SCRIPTS_MAX = 1000;
+const CACHED_CHARACTERS_MAX = 1 << 20; // of all scripts
+const SCRIPT_CHARACTERS_MAX = 16_000; // V8 hashes only the length of a much longer string
+
+const cache = new Map<string, readonly Statement[]>();
+let cachedCharacters = 0;
 
 export interface Statement {
   sql: string;
+  sqlAsJson: string;
   verb: string; // the keyword after any WITH clause, "COMMIT" for END, or "ROLLBACK TO"
   savepoint: string; // if the verb takes one; in upper case
   parameters: string[]; // by position, as written; empty where ?NNN has left a gap
@@ -25,9 +32,24 @@ export interface Statement {
   isConcurrent: boolean; // it makes its transaction a concurrent one
 }
 
-/** Omits empty statements. */
-export function parseScript(text: string): Statement[] {
+/** Omits empty statements. Calls with the same text can share the result. */
+export function parseScript(text: string): readonly Statement[] {
   if (typeof text !== "string") throw new TypeError("the SQL must be a string");
+  if (text.length > SCRIPT_CHARACTERS_MAX) return split(text);
+  const known = cache.get(text);
+  if (known) return known;
+  const copy = ` ${text}`.slice(1); // a substring would keep its whole source, such as a dump, in memory
+  const statements = split(copy);
+  if (cache.size === CACHED_SCRIPTS_MAX || cachedCharacters > CACHED_CHARACTERS_MAX) {
+    cache.clear();
+    cachedCharacters = 0;
+  }
+  cache.set(copy, statements);
+  cachedCharacters += text.length;
+  return statements;
+}
+
+function split(text: string): Statement[] {
   if (/[\0\p{Surrogate}]/u.test(text)) throw misuse("the SQL must be valid Unicode without null characters");
   const statements: Statement[] = [];
   let tokens: string[] = [];
@@ -54,6 +76,7 @@ function examine(sql: string, tokens: string[]): Statement {
   const controlsTransaction = CONTROLS.includes(verb);
   return {
     sql,
+    sqlAsJson: JSON.stringify(sql),
     verb,
     savepoint: controlsTransaction ? upper(unquote(tokens.at(-1) ?? "")) : "",
     parameters: parametersOf(tokens),
