@@ -39,6 +39,10 @@ def test_the_parsers():
     node("", "parsers_test.mjs")
 
 
+def test_the_rows():
+    node("", "rows_test.mjs")
+
+
 def test_http():
     with new_cluster() as cluster:
         node(cluster.start().leader().http_addr, "http_test.mjs")
