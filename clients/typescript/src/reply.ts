@@ -6,6 +6,7 @@ import { JsonReader, type Span } from "./json";
 import { Spool } from "./spool";
 
 const DIGEST_CHUNK_BYTES = 1 << 16;
+const UNHASHED_BYTES_MAX = 1024; // of rows; keeping so few is cheaper than a hash
 
 /** An element of "results" together with that of "statements". */
 export interface Result {
@@ -79,12 +80,17 @@ export class Reply {
 
   /** Covers the state, the errors, the columns and the typed rows. */
   digest(): string {
-    const hash = createHash("sha256").update(this.state);
-    for (const { code, error, columns, values = { begin: 0, end: 0 } } of this.results) {
-      hash.update(JSON.stringify([code, error, columns]));
-      for (let at = values.begin; at < values.end; at += DIGEST_CHUNK_BYTES) {
-        hash.update(this.body.read(at, Math.min(DIGEST_CHUNK_BYTES, values.end - at)));
-      }
+    const parts = this.results.map(({ code, error, columns, values }) => [code, error, columns, this.#digestOf(values)]);
+    return JSON.stringify([this.state, parts]);
+  }
+
+  #digestOf(rows: Span | undefined): string {
+    if (!rows) return "";
+    const { begin, end } = rows;
+    if (end - begin <= UNHASHED_BYTES_MAX) return this.body.read(begin, end - begin).toString("latin1");
+    const hash = createHash("sha256");
+    for (let at = begin; at < end; at += DIGEST_CHUNK_BYTES) {
+      hash.update(this.body.read(at, Math.min(DIGEST_CHUNK_BYTES, end - at)));
     }
     return hash.digest("base64");
   }
