@@ -7,12 +7,13 @@ import subprocess
 import sys
 from unittest import mock
 
-from adapters import HERE, Driver, typescript_project
+from adapters import HERE, Driver, new_folder, typescript_project
 from fault_proxy import FaultProxy
 
 sys.path += [str(HERE.parent / "cluster"), str(HERE.parent / "clients")]
 from harness import COMMIT_SEED, Cluster, run_tests  # noqa: E402
 from manual import TOP, driver_example  # noqa: E402
+from secure_nodes import Authority  # noqa: E402
 
 new_cluster = functools.partial(Cluster, 1, ["-tx-turn-timeout", "1h"])
 
@@ -114,6 +115,23 @@ def test_a_slow_name_lookup_is_no_failure():
     with new_cluster() as cluster:
         node(f"slow.invalid:{cluster.start().leader().http}?failover_timeout=0", "-e", program)
         assert cluster.leader().rows("PRAGMA user_version") == [[7]]
+
+
+def test_a_node_that_is_not_trusted_gets_no_password():
+    program = """const fs = require("node:fs"), [cert, key, ca] = process.argv.slice(1);
+        const server = require("node:tls").createServer({ cert: fs.readFileSync(cert), key: fs.readFileSync(key) });
+        server.on("secureConnection", (socket) => socket.on("error", () => {}).pipe(process.stdout));
+        server.listen(0, "127.0.0.1", async () => {
+            for (const options of ["", `?ca=${ca}`]) {
+                const url = `rqlites://a:b@localhost:${server.address().port}${options}`;
+                const client = require("rqlitepp").createClient(url);
+                await client.execute("SELECT 1").catch(({ message }) => console.log(/\\(.*\\)$/.exec(message)[0]));
+            }
+            server.close();
+        })"""
+    authority = Authority(new_folder(), "authority")
+    output = node("", "-e", program, *authority.issue("other", "other", "DNS:other"), authority.ca)
+    assert output == "(the option ca names a certificate authority)\n(use a host name that the certificate lists)\n"
 
 
 def test_the_examples_of_the_manual():

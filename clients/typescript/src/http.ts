@@ -5,7 +5,8 @@ import type { Spool } from "./spool";
 const LINES_BYTES_MAX = 1 << 16; // of the head, or between two chunks
 const TEXT_BYTES = 512; // decoded at once; enough for a node's head
 const STATUS_LINE = /^HTTP\/1\.[01] [1-5]\d\d(?: |$)/;
-const USED_HEADER = /^(?:content-length|transfer-encoding|connection|retry-after|x-rqlite-(?:cause|effect|overloaded)):/i;
+const USED_HEADER =
+  /^(?:content-length|transfer-encoding|connection|retry-after|x-rqlite-(?:cause|effect|overloaded)):/i;
 const CHUNK_SIZE = /^[0-9a-f]{1,13}[ \t]*(?:;|$)/i;
 
 type State = "status" | "headers" | "body" | "chunk size" | "chunk" | "chunk end" | "trailers" | "complete";

@@ -1,4 +1,5 @@
 import net from "node:net";
+import { clearTimeout, setTimeout } from "node:timers"; // under jsdom, the global timers are numbers
 import tls from "node:tls";
 import { onAbort } from "./deadline";
 import { asError, Lost } from "./errors";
@@ -133,7 +134,8 @@ export class Link {
 
   #receive(bytes: Buffer, length: number): void {
     try {
-      if (!this.#exchange) this.#disconnect(); // for example after a proxy's 408 on an idle connection
+      if (!this.#exchange)
+        this.#disconnect(); // for example after a proxy's 408 on an idle connection
       else if (this.#exchange.parser.feed(bytes, length)) this.#complete();
     } catch (error) {
       this.#fail(asError(error));

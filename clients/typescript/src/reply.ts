@@ -80,7 +80,12 @@ export class Reply {
 
   /** Covers the state, the errors, the columns and the typed rows. */
   digest(): string {
-    const parts = this.results.map(({ code, error, columns, values }) => [code, error, columns, this.#digestOf(values)]);
+    const parts = this.results.map(({ code, error, columns, values }) => [
+      code,
+      error,
+      columns,
+      this.#digestOf(values),
+    ]);
     return JSON.stringify([this.state, parts]);
   }
 

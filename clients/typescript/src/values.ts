@@ -33,7 +33,18 @@ function bindText(text: string, args: InArgs, signal?: AbortSignal): Bound[] {
     // Spreading the statement would take longer than all the rest.
     const { sql, verb, savepoint, onlyReads, changesRows, controlsTransaction, isPlain, isConcurrent } = statement;
     json += "]";
-    bound.push({ sql, verb, savepoint, onlyReads, changesRows, controlsTransaction, isPlain, isConcurrent, json, signal });
+    bound.push({
+      sql,
+      verb,
+      savepoint,
+      onlyReads,
+      changesRows,
+      controlsTransaction,
+      isPlain,
+      isConcurrent,
+      json,
+      signal,
+    });
   }
   return bound;
 }
@@ -56,10 +67,12 @@ function encode(value: unknown, index: number): string {
     case "boolean":
       return value ? "1" : "0";
     case "bigint":
-      if (BigInt.asIntN(64, value) !== value) throw new RangeError(`argument ${index + 1} does not fit a 64-bit integer`);
+      if (BigInt.asIntN(64, value) !== value)
+        throw new RangeError(`argument ${index + 1} does not fit a 64-bit integer`);
       return String(value);
     case "number":
-      if (Number.isNaN(value)) throw new RangeError(`argument ${index + 1} is NaN or an invalid date, which SQLite cannot store`);
+      if (Number.isNaN(value))
+        throw new RangeError(`argument ${index + 1} is NaN or an invalid date, which SQLite cannot store`);
       if (!Number.isFinite(value)) return `["real","${value}"]`;
       if (Object.is(value, -0)) return "-0.0";
       return Number.isSafeInteger(value) ? `${value}.0` : value.toExponential();
@@ -73,5 +86,7 @@ function encode(value: unknown, index: number): string {
   if (ArrayBuffer.isView(value)) {
     return `["blob","${Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("base64")}"]`;
   }
-  throw new TypeError(`argument ${index + 1} has the type ${typeof value}; pass null, a string, a number, a Date or bytes`);
+  throw new TypeError(
+    `argument ${index + 1} has the type ${typeof value}; pass null, a string, a number, a Date or bytes`,
+  );
 }
