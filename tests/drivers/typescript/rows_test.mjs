@@ -31,7 +31,7 @@ function outcomeOf(...response) {
   return { statement: { verb: "SELECT" }, result: results[0], body };
 }
 
-test("numbers and strings are exact in any window, and damage is refused or read as JSON.parse reads it", () => {
+test("numbers and strings are exact in any window, also after damage that leaves valid JSON", () => {
   const read = (json) => new JsonReader(spoolOf(json), 0, 1 + below(pick([5, 100]))).value();
   const rounded = (value) => (typeof value === "bigint" ? Number(value) : value);
   const unsigned = (value) => (Array.isArray(value) ? value.map(unsigned) : rounded(value) || 0);
