@@ -10,9 +10,6 @@ import (
 
 const parametersMax = 250_000 // above SQLite's limit
 
-var tokenPattern = regexp.MustCompile(`(?s)\x{FEFF}|--[^\n]*|/\*.*?(?:\*/|\z)|(?:'[^']*')+|(?:"[^"]*")+|(?:` +
-	"`[^`]*`" + `)+|\[[^\]]*\]|\?[0-9]*|[:@$]?[\w[:^ascii:]][\w$[:^ascii:]]*|\S`)
-
 var plainPattern = regexp.MustCompile(
 	`^((BEGIN|COMMIT|END|ROLLBACK)( TRANSACTION)?|BEGIN (DEFERRED|CONCURRENT|READ COMMITTED|TRANSACTION READONLY))$`)
 
@@ -41,20 +38,19 @@ func parseScript(text string) ([]*statement, error) {
 		return nil, errors.New("the SQL must be UTF-8 without null characters")
 	}
 	var statements []*statement
-	var tokens []string
+	tokens := make([]string, 0, 64) // on the stack
 	begin := 0
 	finish := func(end int) {
 		if len(tokens) > 0 {
 			statements = append(statements, examine(text[begin:end], tokens))
 		}
-		tokens, begin = nil, end
+		tokens, begin = tokens[:0], end
 	}
-	for _, span := range tokenPattern.FindAllStringIndex(text, -1) {
-		switch token := text[span[0]:span[1]]; {
-		case strings.HasPrefix(token, "--") || strings.HasPrefix(token, "/*"):
-		case token == "\uFEFF": // SQLite takes a byte order mark for white space
+	for from, to := nextToken(text, 0); from < to; from, to = nextToken(text, to) {
+		switch token := text[from:to]; {
+		case strings.HasPrefix(token, "--") || strings.HasPrefix(token, "/*") || token == byteOrderMark:
 		case token == ";" && !isInTrigger(tokens):
-			finish(span[1])
+			finish(to)
 		default:
 			tokens = append(tokens, token)
 		}
@@ -129,7 +125,7 @@ func parametersOf(tokens []string) []string {
 					names[number-1] = token
 				}
 			}
-		case len(token) > 1 && oneOf(token[:1], ":", "@", "$") && !seen[token]:
+		case len(token) > 1 && (token[0] == ':' || token[0] == '@' || token[0] == '$') && !seen[token]:
 			seen[token] = true
 			names = append(names, token)
 		}
