@@ -1,21 +1,26 @@
 package rqlitepp
 
 import (
-	"bufio"
 	"database/sql/driver"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"reflect"
 )
+
+const windowBytes = 32 << 10
 
 // rows parses the spooled result of a statement, one row at a time. It does not use the connection.
 //
 // It reports no length, precision or nullability. SQLite does not enforce the first two, and results omit the third.
 type rows struct {
 	*reply
-	decoder   *json.Decoder // nil before the first row
-	encoded   []any         // reused for each row
+	unread []byte    // nil before the first row
+	rest   io.Reader // what follows it, if the rows are in a file
+	window []byte    // holds the unread bytes of a file
+
+	hasBegun, hasEnded bool
+
 	scanTypes []reflect.Type
 	scansAny  bool // as in Release 4
 }
@@ -24,43 +29,59 @@ func (r *rows) Columns() []string { return r.reply.Columns }
 
 func (r *rows) Close() error {
 	r.values.close()
+	r.unread, r.rest, r.window = nil, nil, nil
 	return nil
 }
 
 func (r *rows) Next(row []driver.Value) error {
-	found, err := r.advance()
-	if err != nil {
-		return fmt.Errorf("the statement has run, but its rows cannot be read: %v", err) // must not wrap io.EOF
-	}
-	if !found {
+	if r.values == nil || r.hasEnded {
 		return io.EOF
 	}
-	for i := 0; i < len(row) && i < len(r.encoded) && err == nil; i++ {
-		row[i], err = decode(r.encoded[i], r.declaredType(i))
+	if r.unread == nil && r.values.file == nil {
+		r.unread = r.values.tail
+	} else if r.unread == nil {
+		r.rest = r.values.reader()
 	}
-	return err
+	for {
+		s := scanner{data: r.unread}
+		if found := r.scan(&s, row); !s.hasFailed {
+			if r.unread, r.hasBegun, r.hasEnded = s.data[s.at:], true, !found; !found {
+				return io.EOF
+			}
+			return nil
+		}
+		if err := r.readMore(); err != nil { // the row may be incomplete
+			return fmt.Errorf("the statement has run, but its rows cannot be read: %v", err) // must not wrap io.EOF
+		}
+	}
 }
 
-func (r *rows) advance() (found bool, err error) {
-	if r.values == nil {
-		return false, nil
+func (r *rows) scan(s *scanner, row []driver.Value) (found bool) {
+	if !r.hasBegun && !s.first('[', ']') || r.hasBegun && !s.next(']') {
+		return false
 	}
-	if r.decoder == nil {
-		reader := r.values.reader()
-		if r.values.file != nil {
-			reader = bufio.NewReaderSize(reader, 64<<10)
-		}
-		r.decoder = json.NewDecoder(reader)
-		r.decoder.UseNumber()
-		if _, err := r.decoder.Token(); err != nil {
-			return false, err
+	for i, more := 0, s.first('[', ']'); more; i, more = i+1, s.next(']') {
+		if value := decode(s, r.declaredType(i)); i < len(row) {
+			row[i] = value
 		}
 	}
-	if r.decoder.More() {
-		return true, r.decoder.Decode(&r.encoded)
+	return true
+}
+
+// readMore at least doubles the unread bytes, so that a long row is scanned only a few times.
+func (r *rows) readMore() error {
+	if r.rest == nil {
+		return errors.New("they are not valid JSON")
 	}
-	_, err = r.decoder.Token() // More is also false after an error
-	return false, err
+	if size := windowBytes + 2*len(r.unread); len(r.window) < size {
+		r.window = make([]byte, size+windowBytes)
+	}
+	kept := copy(r.window, r.unread)
+	count, err := io.ReadFull(r.rest, r.window[kept:])
+	if r.unread = r.window[:kept+count]; err == io.EOF || err == io.ErrUnexpectedEOF {
+		r.rest, err = nil, nil
+	}
+	return err
 }
 
 func (r *rows) ColumnTypeDatabaseTypeName(column int) string { return upper(r.declaredType(column)) }

@@ -60,7 +60,9 @@ func endOfWord(text string, at int) int {
 	return at
 }
 
-func isWordByte(b byte) bool { return b|0x20 >= 'a' && b|0x20 <= 'z' || isDigit(b) || b == '_' || b >= 0x80 }
+func isWordByte(b byte) bool {
+	return b|0x20 >= 'a' && b|0x20 <= 'z' || isDigit(b) || b == '_' || b >= 0x80
+}
 
 func isDigit(b byte) bool { return b >= '0' && b <= '9' }
 

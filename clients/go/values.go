@@ -100,35 +100,60 @@ func encode(value driver.Value) (any, error) {
 	return value, nil
 }
 
-func isTimeType(declared string) bool { return oneOf(declared, "date", "datetime", "timestamp") }
+func isTimeType(declared string) bool {
+	return declared == "date" || declared == "datetime" || declared == "timestamp"
+}
 
-// decode takes a value of a response, and the declared type of its column in lower case.
-func decode(value any, declared string) (driver.Value, error) {
-	isTime := isTimeType(declared)
-	switch v := value.(type) {
-	case json.Number:
-		integer, err := v.Int64()
-		switch {
-		case err != nil:
-			real, _ := v.Float64() // 1e999 is out of range, and gives infinity
-			return real, nil
-		case isTime && (integer > 1e12 || integer < -1e12):
-			return time.UnixMilli(integer).UTC(), nil
-		case isTime:
-			return time.Unix(integer, 0).UTC(), nil
-		case declared == "boolean" && (integer == 0 || integer == 1):
-			return integer == 1, nil
-		}
-		return integer, nil
-	case string:
-		for i := 0; isTime && i < len(timeFormats); i++ {
-			if parsed, err := time.ParseInLocation(timeFormats[i], strings.TrimSuffix(v, "Z"), time.UTC); err == nil {
-				return parsed, nil
-			}
-		}
-	case map[string]any:
-		text, _ := v["blob"].(string)
-		return base64.StdEncoding.DecodeString(text)
+// decode reads a value of a row. It takes the declared type of the column in lower case.
+func decode(s *scanner, declared string) driver.Value {
+	switch s.peek() {
+	case '"':
+		return decodeText(string(s.text()), declared)
+	case '{':
+		return decodeBlob(s)
+	case 'n':
+		s.word("null")
+		return nil
 	}
-	return value, nil
+	number, isInteger := s.number()
+	if isInteger {
+		if integer, err := strconv.ParseInt(string(number), 10, 64); err == nil {
+			return decodeInteger(integer, declared)
+		}
+	}
+	real, _ := strconv.ParseFloat(string(number), 64) // 1e999 is out of range, and gives infinity
+	return real
+}
+
+func decodeInteger(integer int64, declared string) driver.Value {
+	switch isTime := isTimeType(declared); {
+	case isTime && (integer > 1e12 || integer < -1e12):
+		return time.UnixMilli(integer).UTC()
+	case isTime:
+		return time.Unix(integer, 0).UTC()
+	case declared == "boolean" && (integer == 0 || integer == 1):
+		return integer == 1
+	}
+	return integer
+}
+
+func decodeText(text, declared string) driver.Value {
+	for i := 0; isTimeType(declared) && i < len(timeFormats); i++ {
+		if parsed, err := time.ParseInLocation(timeFormats[i], strings.TrimSuffix(text, "Z"), time.UTC); err == nil {
+			return parsed
+		}
+	}
+	return text
+}
+
+func decodeBlob(s *scanner) []byte {
+	s.expect('{')
+	key, text := s.key(), s.text()
+	s.expect('}')
+	blob := make([]byte, base64.StdEncoding.DecodedLen(len(text)))
+	length, err := base64.StdEncoding.Decode(blob, text)
+	if err != nil || string(key) != "blob" {
+		s.fail()
+	}
+	return blob[:length]
 }
