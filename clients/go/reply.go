@@ -1,9 +1,6 @@
 package rqlitepp
 
-import (
-	"encoding/json"
-	"reflect"
-)
+import "reflect"
 
 // result is that of one statement: its element of "results" together with that of "statements".
 type result struct {
@@ -12,8 +9,8 @@ type result struct {
 	Error    string
 	Code     string
 	Effect   string
-	Affected int64 `json:"rows_affected"`
-	InsertID int64 `json:"last_insert_id"`
+	Affected int64
+	InsertID int64
 }
 
 // reply is the response to a statement, which a BEGIN may precede. It is the driver.Result of that statement.
@@ -31,29 +28,88 @@ type reply struct {
 }
 
 func parseReply(body *content, requestNumber uint64) (*reply, error) {
+	r, s := &reply{size: body.size, values: body.values}, &scanner{data: body.envelope}
 	var results [2]result
-	response := struct {
-		Results, Statements         [2]*result // nil where the response has none
-		Session, Transaction, Cause string
-		SessionAfter                string `json:"session_after"`
-		ReplayContext               string `json:"replay_context"`
-		RaftIndex                   uint64 `json:"raft_index"`
-		RequestNumber               uint64 `json:"request_number"` // Release 4 does not echo it
-		Term                        uint64
-	}{Results: [2]*result{&results[0], &results[1]}, Statements: [2]*result{&results[0], &results[1]}}
-	if json.Unmarshal(body.envelope, &response) != nil || response.Transaction == "" {
+	var echoed uint64 // Release 4 does not echo the number
+	for more := s.first('{', '}'); more; more = s.next('}') {
+		switch key := s.key(); string(key) {
+		case "results":
+			r.count = scanResults(s, &results)
+		case "statements":
+			scanResults(s, &results)
+		case "request_number":
+			echoed = s.unsigned()
+		default:
+			r.scanField(s, key)
+		}
+	}
+	if !s.isComplete() || r.state == "" {
 		return nil, lostError("the response is not from rqlite++")
 	}
-	if response.RequestNumber != 0 && response.RequestNumber != requestNumber {
+	if echoed != 0 && echoed != requestNumber {
 		return nil, lostError("the response belongs to another request")
 	}
-	r := &reply{token: response.Session, state: response.Transaction, cause: response.Cause,
-		tokenAfter: response.SessionAfter, replayContext: response.ReplayContext,
-		wasLogged: response.RaftIndex > 0, size: body.size, values: body.values, term: response.Term}
-	for ; r.count < len(results) && response.Results[r.count] != nil; r.count++ {
-		r.result = results[r.count]
+	if r.count > 0 {
+		r.result = results[r.count-1]
 	}
 	return r, nil
+}
+
+func (r *reply) scanField(s *scanner, key []byte) {
+	switch string(key) {
+	case "session":
+		r.token = string(s.text())
+	case "transaction":
+		r.state = string(s.text())
+	case "cause":
+		r.cause = string(s.text())
+	case "session_after":
+		r.tokenAfter = string(s.text())
+	case "replay_context":
+		r.replayContext = string(s.text())
+	case "raft_index":
+		r.wasLogged = s.unsigned() > 0
+	case "term":
+		r.term = s.unsigned()
+	default:
+		s.skip()
+	}
+}
+
+// scanResults adds the fields of each element to its result, and returns how many results it has filled.
+func scanResults(s *scanner, results *[2]result) (count int) {
+	for more := s.first('[', ']'); more; more = s.next(']') {
+		if count < len(results) {
+			results[count].scan(s)
+			count++
+		} else {
+			s.skip()
+		}
+	}
+	return count
+}
+
+func (r *result) scan(s *scanner) {
+	for more := s.first('{', '}'); more; more = s.next('}') {
+		switch string(s.key()) {
+		case "columns":
+			r.Columns = s.texts()
+		case "types":
+			r.Types = s.texts()
+		case "error":
+			r.Error = string(s.text())
+		case "code":
+			r.Code = string(s.text())
+		case "effect":
+			r.Effect = string(s.text())
+		case "rows_affected":
+			r.Affected = s.signed()
+		case "last_insert_id":
+			r.InsertID = s.signed()
+		default:
+			s.skip()
+		}
+	}
 }
 
 func (r *reply) err() error {

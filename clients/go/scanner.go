@@ -76,14 +76,6 @@ func (s *scanner) word(word string) {
 	}
 }
 
-func (s *scanner) acceptNull() bool {
-	if s.peek() != 'n' {
-		return false
-	}
-	s.word("null")
-	return true
-}
-
 // text returns the value of a string.
 func (s *scanner) text() []byte {
 	s.expect('"')
