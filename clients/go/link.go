@@ -106,21 +106,47 @@ func (l *link) connect(ctx context.Context, node string, config *tls.Config) err
 func (l *link) exchange(ctx context.Context, request []byte, check func() error) (response, error) {
 	l.socket.check, l.socket.canceled = check, ctx.Err
 	_, writeError := l.stream.Write(request) // the node may have refused it before its end, and said why
+	r, closes, err := l.receive()
+	if err != nil || writeError != nil || closes || l.reader.Buffered() > 0 {
+		l.close()
+	}
+	return r, err
+}
+
+// receive also reports whether the node closes the connection after this response.
+func (l *link) receive() (r response, closes bool, err error) {
+	if _, err := l.reader.Peek(1); err == io.EOF {
+		return response{}, true, io.ErrUnexpectedEOF
+	} else if err != nil {
+		return response{}, true, err
+	}
+	arrived, _ := l.reader.Peek(l.reader.Buffered())
+	if headBytes, bodyBytes, isUsual := parseUsualHead(arrived); isUsual {
+		_, _ = l.reader.Discard(headBytes)
+		body, err := l.readBody(io.LimitReader(l.reader, int64(bodyBytes)), bodyBytes)
+		return response{status: http.StatusOK, body: body}, false, err
+	}
 	head, err := http.ReadResponse(l.reader, nil)
 	if err != nil {
-		l.close()
-		return response{}, err
+		return response{}, true, err
 	}
-	body := &content{envelope: make([]byte, 0, 512)}
-	if _, err = io.CopyBuffer(body, head.Body, l.buffer); err != nil {
-		body.values.close()
-	}
-	if err != nil || writeError != nil || head.Close || l.reader.Buffered() > 0 {
-		l.close()
-	}
+	body, err := l.readBody(head.Body, 0)
 	return response{status: head.StatusCode, body: body,
 		cause: head.Header.Get("X-Rqlite-Cause"), effect: head.Header.Get("X-Rqlite-Effect"),
-		asksToWait: head.Header.Get("X-Rqlite-Overloaded") == "true" || head.Header.Get("Retry-After") != ""}, err
+		asksToWait: head.Header.Get("X-Rqlite-Overloaded") == "true" || head.Header.Get("Retry-After") != ""}, head.Close, err
+}
+
+// readBody fails if the source ends before the expected size.
+func (l *link) readBody(source io.Reader, expected int) (*content, error) {
+	body := &content{envelope: make([]byte, 0, 512)}
+	_, err := io.CopyBuffer(body, source, l.buffer)
+	if err == nil && body.size < expected {
+		err = io.ErrUnexpectedEOF
+	}
+	if err != nil {
+		body.values.close()
+	}
+	return body, err
 }
 
 func (l *link) close() {
