@@ -26,43 +26,32 @@ var timeFormats = []string{
 
 // bind returns the body of a request for each statement. The statements take the arguments without names in turn.
 func bind(statements []*statement, arguments []driver.NamedValue) ([][]byte, error) {
-	var unnamed []driver.Value
-	named := map[string]driver.Value{}
-	for _, argument := range arguments {
-		if argument.Name == "" {
-			unnamed = append(unnamed, argument.Value)
-		} else {
-			named[argument.Name] = argument.Value
-		}
-	}
+	unnamed, named := separateNamed(arguments)
 	bodies := make([][]byte, len(statements))
 	for i, statement := range statements {
-		element, next, taken := []any{statement.sql}, 0, 0
-		for _, name := range statement.parameters {
+		body := append(make([]byte, 0, len(statement.sql)+16*len(statement.parameters)+16), "[["...)
+		body = appendString(body, statement.sql)
+		next, taken := 0, 0
+		for position, name := range statement.parameters {
 			value, found := named[strings.TrimLeft(name, ":@$")]
 			if !found {
 				at := next
-				if number, err := strconv.Atoi(strings.TrimPrefix(name, "$")); err == nil && number > 0 {
+				if number := dollarNumber(name); number > 0 {
 					at = number - 1
 				}
 				if next++; at >= len(unnamed) {
-					return nil, fmt.Errorf("there is no argument for parameter %d (%s)", len(element), name)
+					return nil, fmt.Errorf("there is no argument for parameter %d (%s)", position+1, name)
 				}
-				if value = unnamed[at]; at >= taken {
+				if value = unnamed[at].Value; at >= taken {
 					taken = at + 1
 				}
 			}
-			encoded, err := encode(value)
-			if err != nil {
-				return nil, fmt.Errorf("parameter %d: %w", len(element), err)
+			var err error
+			if body, err = appendValue(append(body, ','), value); err != nil {
+				return nil, fmt.Errorf("parameter %d: %w", position+1, err)
 			}
-			element = append(element, encoded)
 		}
-		unnamed = unnamed[taken:]
-		var err error
-		if bodies[i], err = json.Marshal([]any{element}); err != nil {
-			return nil, err
-		}
+		unnamed, bodies[i] = unnamed[taken:], append(body, "]]"...)
 	}
 	if len(unnamed) > 0 {
 		return nil, fmt.Errorf("there are %d more arguments than parameters", len(unnamed))
@@ -70,34 +59,94 @@ func bind(statements []*statement, arguments []driver.NamedValue) ([][]byte, err
 	return bodies, nil
 }
 
-func encode(value driver.Value) (any, error) {
+func separateNamed(arguments []driver.NamedValue) (unnamed []driver.NamedValue, named map[string]driver.Value) {
+	for i, argument := range arguments {
+		if argument.Name != "" && named == nil {
+			unnamed, named = append(unnamed, arguments[:i]...), map[string]driver.Value{}
+		}
+		if argument.Name != "" {
+			named[argument.Name] = argument.Value
+		} else if named != nil {
+			unnamed = append(unnamed, argument)
+		}
+	}
+	if named == nil {
+		return arguments, nil
+	}
+	return unnamed, named
+}
+
+// dollarNumber returns 0 unless the parameter is like $1.
+func dollarNumber(name string) int {
+	if len(name) > 1 && name[0] == '$' {
+		if number, err := strconv.Atoi(name[1:]); err == nil {
+			return number
+		}
+	}
+	return 0
+}
+
+func appendValue(body []byte, value driver.Value) ([]byte, error) {
 	switch v := value.(type) {
+	case nil:
+		return append(body, "null"...), nil
+	case int64:
+		return strconv.AppendInt(body, v, 10), nil
+	case bool:
+		return strconv.AppendBool(body, v), nil
+	case float64:
+		return appendReal(body, v), nil
+	case time.Time:
+		return append(v.AppendFormat(append(body, '"'), timeFormats[0]), '"'), nil
 	case string:
 		if !utf8.ValidString(v) {
 			return nil, errors.New("the string is not valid UTF-8; pass it as []byte")
 		}
 		if strings.Contains(v, "'") { // the server would take x'41' for a BLOB
-			return []any{"text", v}, nil
+			return append(appendString(append(body, `["text",`...), v), ']'), nil
 		}
+		return appendString(body, v), nil
 	case []byte:
 		if v == nil {
-			return nil, nil
+			return append(body, "null"...), nil
 		}
-		return []any{"blob", v}, nil
-	case float64:
-		switch {
-		case math.IsNaN(v):
-			return nil, nil
-		case math.IsInf(v, 1):
-			return []any{"real", "Infinity"}, nil
-		case math.IsInf(v, -1):
-			return []any{"real", "-Infinity"}, nil
-		}
-		return json.Number(strconv.FormatFloat(v, 'e', -1, 64)), nil
-	case time.Time:
-		return v.Format(timeFormats[0]), nil
+		body = append(body, `["blob","`...)
+		return append(append(body, base64.StdEncoding.EncodeToString(v)...), `"]`...), nil
 	}
-	return value, nil
+	encoded, err := json.Marshal(value) // database/sql passes decimals on, and a wrapper can pass anything
+	return append(body, encoded...), err
+}
+
+func appendReal(body []byte, real float64) []byte {
+	switch {
+	case math.IsNaN(real):
+		return append(body, "null"...)
+	case math.IsInf(real, 1):
+		return append(body, `["real","Infinity"]`...)
+	case math.IsInf(real, -1):
+		return append(body, `["real","-Infinity"]`...)
+	}
+	return strconv.AppendFloat(body, real, 'e', -1, 64)
+}
+
+// appendString takes valid UTF-8.
+func appendString(body []byte, text string) []byte {
+	const hexDigits = "0123456789abcdef"
+	body = append(body, '"')
+	begin := 0
+	for i := 0; i < len(text); i++ {
+		b := text[i]
+		if b >= ' ' && b != '"' && b != '\\' {
+			continue
+		}
+		body, begin = append(append(body, text[begin:i]...), '\\'), i+1
+		if at := strings.IndexByte("\"\\\n\r\t\b\f", b); at >= 0 {
+			body = append(body, `"\nrtbf`[at])
+		} else {
+			body = append(body, 'u', '0', '0', hexDigits[b>>4], hexDigits[b&15])
+		}
+	}
+	return append(append(body, text[begin:]...), '"')
 }
 
 func isTimeType(declared string) bool {
