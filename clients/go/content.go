@@ -10,21 +10,27 @@ type content struct {
 	envelope []byte // the body, with null in place of the rows
 	values   *spool // of the last result that has rows
 	size     int
+	expected int // the final size, or 0 if it is unknown
 
-	depth                         int
-	inValues, inString, isEscaped bool
+	depth              int
+	escaped            int // 1 if the next byte follows a backslash, otherwise 0
+	inValues, inString bool
 }
 
+var isStructural = [256]bool{'"': true, '\\': true, '[': true, ']': true, '{': true, '}': true}
+
 func (c *content) Write(data []byte) (int, error) {
-	start := 0
-	for i, b := range data {
-		switch {
-		case c.isEscaped:
-			c.isEscaped = false
+	start, i := 0, c.escaped
+	for ; i < len(data); i++ {
+		for i < len(data)-1 && !isStructural[data[i]] {
+			i++
+		}
+		switch b := data[i]; {
 		case b == '"':
 			c.inString = !c.inString
+		case c.inString && b == '\\':
+			i++
 		case c.inString:
-			c.isEscaped = b == '\\'
 		case b == '[' || b == '{':
 			if c.depth == resultDepth {
 				c.store(data[start:i])
@@ -40,7 +46,7 @@ func (c *content) Write(data []byte) (int, error) {
 		}
 	}
 	c.store(data[start:])
-	c.size += len(data)
+	c.size, c.escaped = c.size+len(data), i-len(data)
 	return len(data), nil
 }
 
@@ -48,6 +54,9 @@ func (c *content) beginField() {
 	if c.inValues = bytes.HasSuffix(bytes.TrimRight(c.envelope, ": \t\r\n"), []byte(`"values"`)); c.inValues {
 		c.values.close()
 		c.envelope, c.values = append(c.envelope, "null"...), newSpool()
+		if rest := c.expected - c.size; rest > 0 && rest <= spoolMemoryBytes {
+			c.values.tail = make([]byte, 0, rest)
+		}
 	}
 }
 

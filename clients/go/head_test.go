@@ -3,6 +3,7 @@ package rqlitepp
 import (
 	"bufio"
 	"bytes"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -57,11 +58,18 @@ func TestAResponseMayArriveInPiecesOrChunks(t *testing.T) {
 	}
 }
 
-func BenchmarkReceive(b *testing.B) {
+func BenchmarkReceive(b *testing.B) { benchmarkReceive(b, insertHead+insertBody) }
+
+func BenchmarkReceiveAThousandRows(b *testing.B) {
+	body := `{"results":[{"values":[` + strings.Repeat(`[1234,"item number 1234",1234.25],`, 1000) + `[]]}]}`
+	benchmarkReceive(b, fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(body), body))
+}
+
+func benchmarkReceive(b *testing.B, response string) {
 	source := strings.NewReader("")
 	l := link{reader: bufio.NewReader(source), buffer: make([]byte, 16<<10)}
 	for i := 0; i < b.N; i++ {
-		source.Reset(insertHead + insertBody)
+		source.Reset(response)
 		if _, _, err := l.receive(); err != nil {
 			b.Fatal(err)
 		}

@@ -138,7 +138,7 @@ func (l *link) receive() (r response, closes bool, err error) {
 
 // readBody fails if the source ends before the expected size.
 func (l *link) readBody(source io.Reader, expected int) (*content, error) {
-	body := &content{envelope: make([]byte, 0, 512)}
+	body := &content{envelope: make([]byte, 0, 512), expected: expected}
 	_, err := io.CopyBuffer(body, source, l.buffer)
 	if err == nil && body.size < expected {
 		err = io.ErrUnexpectedEOF

@@ -494,7 +494,8 @@ attempts:
 			}
 			r, err := s.request(p, step.body, s.token, query+s.replayable()+repeat, "")
 			if err == nil {
-				r.values.close() // only their digest is compared
+				r.values.digest() // nothing else of the rows is compared
+				r.values.close()
 			}
 			switch {
 			case isLost(err):

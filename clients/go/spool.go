@@ -3,7 +3,6 @@ package rqlitepp
 import (
 	"bytes"
 	"crypto/sha256"
-	"hash"
 	"io"
 	"log"
 	"os"
@@ -23,15 +22,14 @@ type spool struct {
 	file      *os.File // nil for a small result
 	fileBytes int64
 	tail      []byte // follows the bytes of the file
-	hash      hash.Hash
+	sum       string // the digest, once it is known
 
 	hasName, hasFailed bool // the file
 }
 
-func newSpool() *spool { return &spool{hash: sha256.New()} }
+func newSpool() *spool { return &spool{} }
 
 func (s *spool) append(data []byte) {
-	s.hash.Write(data)
 	if s.tail = append(s.tail, data...); len(s.tail) <= spoolMemoryBytes || s.hasFailed {
 		return
 	}
@@ -66,12 +64,20 @@ func (s *spool) reader() io.Reader {
 	return io.MultiReader(io.NewSectionReader(s.file, 0, s.fileBytes), bytes.NewReader(s.tail))
 }
 
-// digest is still available after close, so a transaction can verify its replay without keeping any rows.
+// digest stays available after close if it was called before, so a transaction can verify its replay without keeping
+// any rows. If the file cannot be read, the digest equals no other.
 func (s *spool) digest() string {
 	if s == nil {
 		return ""
 	}
-	return string(s.hash.Sum(nil))
+	if s.sum == "" {
+		hash := sha256.New()
+		if _, err := io.Copy(hash, s.reader()); err != nil {
+			hash.Write([]byte(randomID()))
+		}
+		s.sum = string(hash.Sum(nil))
+	}
+	return s.sum
 }
 
 // close may be called twice.

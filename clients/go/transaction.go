@@ -60,6 +60,8 @@ func (t *transaction) record(s *statement, body []byte, r *reply, replay bool) {
 	t.history = append(t.history, step{s, body, r})
 	if t.recordedBytes += len(body) + r.size; !t.canReplay || t.recordedBytes > recordedBytesMax {
 		t.history, t.canReplay = nil, false
+	} else {
+		r.values.digest() // before the application closes the rows
 	}
 	if !t.bySavepoint || r.Code != "" {
 		return
