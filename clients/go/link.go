@@ -4,16 +4,11 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
-	"errors"
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"sync"
-	"time"
 )
-
-const checkInterval = 20 * time.Millisecond
 
 // link is the HTTP connection of one session. Its goroutine writes and reads the socket itself: net/http's client hands
 // each request to two others, which takes longer than a statement does on the server.
@@ -26,42 +21,6 @@ type link struct {
 	pinned bool   // a transaction uses it, so only its own failure moves it to another node
 }
 
-// watchedSocket calls check while it waits, and fails with its error.
-type watchedSocket struct {
-	*net.TCPConn
-	check    func() error
-	canceled func() error // also while data keeps arriving
-}
-
-func (s *watchedSocket) Read(buffer []byte) (int, error) {
-	for {
-		if err := s.canceled(); err != nil {
-			return 0, err
-		}
-		_ = s.SetReadDeadline(time.Now().Add(checkInterval))
-		count, err := s.TCPConn.Read(buffer)
-		if !errors.Is(err, os.ErrDeadlineExceeded) {
-			return count, err
-		}
-		if err := s.check(); err != nil {
-			return 0, err
-		}
-	}
-}
-
-func (s *watchedSocket) Write(data []byte) (written int, err error) {
-	for {
-		_ = s.SetWriteDeadline(time.Now().Add(checkInterval))
-		count, err := s.TCPConn.Write(data[written:])
-		if written += count; !errors.Is(err, os.ErrDeadlineExceeded) {
-			return written, err
-		}
-		if err := s.check(); err != nil {
-			return written, err
-		}
-	}
-}
-
 // A pool has no limit by default, and a node closes the oldest of too many simultaneous TLS handshakes.
 const connectingMax = 64
 
@@ -69,7 +28,7 @@ var connecting sync.Map // a semaphore for each node
 
 // connect keeps the present connection if it leads to this node, and the node has not closed it.
 func (l *link) connect(ctx context.Context, node string, config *tls.Config) error {
-	if err := ctx.Err(); err != nil || l.node == node && isIdle(l.socket.TCPConn) {
+	if err := ctx.Err(); err != nil || l.node == node && l.socket.transport.isIdle() {
 		return err
 	}
 	l.close()
@@ -86,7 +45,8 @@ func (l *link) connect(ctx context.Context, node string, config *tls.Config) err
 	if err != nil {
 		return err
 	}
-	l.node, l.socket = node, &watchedSocket{dialed.(*net.TCPConn), ctx.Err, ctx.Err}
+	socket := dialed.(*net.TCPConn)
+	l.node, l.socket = node, &watchedSocket{TCPConn: socket, transport: newTransport(socket), check: ctx.Err, canceled: ctx.Err}
 	l.stream = l.socket
 	if config != nil {
 		config = config.Clone()
