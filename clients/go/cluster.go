@@ -259,22 +259,33 @@ func (c *cluster) probe(ctx context.Context, node, target string) (status int, e
 	return response.StatusCode, nil
 }
 
+func (c *cluster) appendRequest(request []byte, node, target string, body []byte, key string) []byte {
+	add := func(parts ...string) {
+		for _, part := range parts {
+			request = append(request, part...)
+		}
+	}
+	add("POST ", target, " HTTP/1.1\r\nHost: ", node, "\r\n")
+	if c.authorization != "" {
+		add("Authorization: ", c.authorization, "\r\n")
+	}
+	if key != "" {
+		add("Idempotency-Key: ", key, "\r\n")
+	}
+	add("Keep-Alive: rqlite-session\r\n") // the node rolls back when the socket closes
+	add("Content-Type: application/json\r\nContent-Length: ", strconv.Itoa(len(body)), "\r\n\r\n")
+	return append(request, body...)
+}
+
 // post waits for as long as the node is alive.
 func (c *cluster) post(ctx context.Context, over *link, node, target string, body []byte, key string) (response, error) {
 	if err := over.connect(ctx, node, c.tls); err != nil {
 		return response{}, err
 	}
-	request := append(make([]byte, 0, 512+len(target)+len(body)), "POST "+target+" HTTP/1.1\r\n"...)
-	for _, header := range [][2]string{{"Host", node}, {"Authorization", c.authorization}, {"Idempotency-Key", key},
-		{"Keep-Alive", "rqlite-session"}, // the node rolls back when the socket closes
-		{"Content-Type", "application/json"}, {"Content-Length", strconv.Itoa(len(body))}} {
-		if header[1] != "" {
-			request = append(request, header[0]+": "+header[1]+"\r\n"...)
-		}
-	}
+	request := c.appendRequest(over.buffer[:0], node, target, body, key)
 	var probe *sharedProbe
 	since := time.Now()
-	response, err := over.exchange(ctx, append(append(request, "\r\n"...), body...), func() error {
+	response, err := over.exchange(ctx, request, func() error {
 		if probe != nil && probe.isSilent.Load() {
 			return errors.New("the node does not respond")
 		}

@@ -17,7 +17,7 @@ type link struct {
 	socket *watchedSocket
 	stream net.Conn // the socket, or TLS over it
 	reader *bufio.Reader
-	buffer []byte // for copying a body
+	buffer []byte // for a request, and then for copying the body of its response
 	pinned bool   // a transaction uses it, so only its own failure moves it to another node
 }
 

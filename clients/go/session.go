@@ -162,11 +162,12 @@ func (s *session) execute(ctx context.Context, statement *statement, body []byte
 
 func (s *session) request(p *patience, body []byte, token, query, key string) (*reply, error) {
 	s.requestNumber++
-	target := s.prefix + "/db/session?exact&raft_index&timeout=24h&level=" + s.level + query +
-		"&request_number=" + strconv.FormatUint(s.requestNumber, 10)
-	if token != "" {
-		target += "&session=" + token
+	tokenName := "&session="
+	if token == "" {
+		tokenName = ""
 	}
+	target := s.prefix + "/db/session?exact&raft_index&timeout=24h&level=" + s.level + query +
+		"&request_number=" + strconv.FormatUint(s.requestNumber, 10) + tokenName + token
 	content, err := s.send(p, &s.link, target, body, key)
 	if isStale(err) {
 		s.leave(p.node, &s.link)
