@@ -39,19 +39,21 @@ func parseScript(text string) ([]*statement, error) {
 	}
 	var statements []*statement
 	tokens := make([]string, 0, 64) // on the stack
-	begin := 0
+	begin, isInsert := 0, false
 	finish := func(end int) {
 		if len(tokens) > 0 {
 			statements = append(statements, examine(text[begin:end], tokens))
 		}
-		tokens, begin = tokens[:0], end
+		tokens, begin, isInsert = tokens[:0], end, false
 	}
 	for from, to := nextToken(text, 0); from < to; from, to = nextToken(text, to) {
 		switch token := text[from:to]; {
 		case strings.HasPrefix(token, "--") || strings.HasPrefix(token, "/*") || token == byteOrderMark:
 		case token == ";" && !isInTrigger(tokens):
 			finish(to)
+		case isInsert && !isParameter(token): // there can be millions, and none of them matters
 		default:
+			isInsert = isInsert || len(tokens) == 0 && upper(token) == "INSERT"
 			tokens = append(tokens, token)
 		}
 	}
@@ -109,6 +111,10 @@ func verbOf(tokens []string) string {
 	return verb
 }
 
+func isParameter(token string) bool {
+	return token[0] == '?' || len(token) > 1 && (token[0] == ':' || token[0] == '@' || token[0] == '$')
+}
+
 func parametersOf(tokens []string) []string {
 	var names []string
 	seen := map[string]bool{}
@@ -125,7 +131,7 @@ func parametersOf(tokens []string) []string {
 					names[number-1] = token
 				}
 			}
-		case len(token) > 1 && (token[0] == ':' || token[0] == '@' || token[0] == '$') && !seen[token]:
+		case isParameter(token) && !seen[token]:
 			seen[token] = true
 			names = append(names, token)
 		}
