@@ -38,13 +38,14 @@ class Stale(OperationalError):
 class Patience:
     """The time that one operation may spend on failures. It begins with the first of them."""
 
+    _deadline: float | None = None
+    _pause = 0.0
+    # It grows with each timeout. In a burst, abandoned handshakes would keep the nodes from finishing any.
+    connect_seconds = CONNECT_SECONDS
+    rejections = 0  # by a status that did not say whether the request had run
+
     def __init__(self, seconds: float) -> None:
         self._seconds = seconds
-        self._deadline: float | None = None
-        self._pause = 0.0
-        # It grows with each timeout. In a burst, abandoned handshakes would keep the nodes from finishing any.
-        self.connect_seconds = CONNECT_SECONDS
-        self.rejections = 0  # by a status that did not say whether the request had run
 
     @property
     def ended_in_doubt(self) -> bool:
@@ -85,7 +86,7 @@ def within(seconds: float, steps: Steps[T]) -> Steps[T]:
         while (left := deadline - time.monotonic()) > 0:
             try:
                 if isinstance(effect, Exchange):
-                    response = yield effect._replace(seconds=min(effect.seconds, left), connect_seconds=left)
+                    response = yield Exchange(effect.node, effect.request, min(effect.seconds, left), left)
                 else:
                     response = yield min(effect, left)
             except (NotSent, Lost, Interrupted) as error:
@@ -138,7 +139,7 @@ class Cluster:
                     note_response(node)
                     return response
                 if not reports_effects and (response.status < 500 or response.status in (501, 503)):
-                    response.headers["x-rqlite-effect"] = "none"
+                    response.headers = {**response.headers, "x-rqlite-effect": "none"}
                 failures[node] = self._failure(node, response, patience)
                 if _is_busy(response):
                     yield from patience.wait(f"{node}: {failures[node]}")

@@ -4,9 +4,10 @@ The protocol is a generator. It yields an Exchange or a number of seconds to pau
 an Exchange back in, or throws one of the exceptions below.
 """
 
-from collections.abc import Generator
+import functools
+from collections.abc import Generator, Mapping
 from dataclasses import dataclass
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 from ._spool import Spool
 from ._url import Node, Settings
@@ -35,24 +36,21 @@ class Interrupted(Exception):
     """As Lost, because Exchange.seconds has passed or the application has asked for it."""
 
 
-class Exchange(NamedTuple):
+@dataclass(slots=True)
+class Exchange:
     node: Node
     request: bytes
     seconds: float  # may be infinite
     connect_seconds: float = CONNECT_SECONDS
 
 
-@dataclass
+@dataclass(slots=True)
 class Response:
     status: int
-    headers: dict[str, str]  # names in lower case
+    headers: Mapping[str, str]  # names in lower case; Content-Length may be missing
     body: bytes = b""
+    closes: bool = False  # the connection cannot take another request
     spool: Spool | None = None  # has the rows, which the body then lacks
-
-    @property
-    def closes(self) -> bool:
-        framed = "content-length" in self.headers or "transfer-encoding" in self.headers
-        return not framed or self.headers.get("connection", "").lower() == "close"
 
 
 T = TypeVar("T")
@@ -62,20 +60,52 @@ Steps = Generator[Exchange | float, Any, T]
 def request_for(
     settings: Settings, node: Node, method: str, target: str, body: bytes = b"", headers: str = ""
 ) -> bytes:
-    head = f"{method} {target} HTTP/1.1\r\nHost: {node}\r\n{settings.authorization}{headers}"
-    return f"{head}Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
+    return (
+        f"{method} {target} HTTP/1.1\r\nHost: {_host_of(node)}\r\n{settings.authorization}{headers}"
+        f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n"
+    ).encode() + body
+
+
+_host_of = functools.lru_cache(maxsize=64)(Node.__str__)
+
+
+def _parse_head(head: bytes) -> tuple[int, dict[str, str]]:
+    """Raises ValueError or IndexError."""
+    first, *lines = head.decode("latin-1").split("\r\n")
+    if not first.startswith("HTTP/1."):
+        raise ValueError(first)
+    fields = (line.partition(":") for line in lines)
+    return int(first.split(" ")[1]), {name.lower(): value.strip() for name, _, value in fields}
+
+
+@functools.lru_cache(maxsize=16)
+def _usual_headers(start: bytes) -> Mapping[str, str] | None:
+    """Of a head up to its Content-Length, which changes only with the date. None: it needs the general parser."""
+    if not start.startswith(b"HTTP/1.1 200 ") or b"\r\n\r\n" in start + b"\r\n":
+        return None
+    _, headers = _parse_head(start)
+    return None if "transfer-encoding" in headers or _asks_to_close(headers) else headers
+
+
+def _asks_to_close(headers: Mapping[str, str]) -> bool:
+    return headers.get("connection", "").lower() == "close"
 
 
 class ResponseReader:
     """Reads one response."""
 
-    def __init__(self) -> None:
-        self._input = _Input()
-        # It does not refer to this object, so an unfinished response is freed immediately, and not during a later call.
-        self._parser = self._input.parse()
+    _input: "_Input | None" = None  # a usual response that arrives in one piece needs none
 
     def feed(self, data: bytes) -> Response | None:
         """Empty data is the end of the connection. None: more is needed. Raises Lost."""
+        if self._input is None:
+            start, _, rest = data.partition(b"\r\nContent-Length: ")
+            length, separator, body = rest.partition(b"\r\n\r\n")
+            if separator and length == str(len(body)).encode() and (headers := _usual_headers(start)) is not None:
+                return Response(200, headers, body)
+            self._input = _Input()
+            # It does not refer to this object, so an unfinished response is freed immediately, not during a later call.
+            self._parser = self._input.parse()
         self._input.append(data)
         try:
             next(self._parser)
@@ -101,11 +131,9 @@ class _Input:
         self._ended = not data
 
     def parse(self) -> Generator[None, None, Response]:
-        first, *lines = (yield from self._until(b"\r\n\r\n")).decode("latin-1").split("\r\n")
-        if not first.startswith("HTTP/1."):
-            raise ValueError(first)
-        fields = (line.partition(":") for line in lines)
-        response = Response(int(first.split(" ")[1]), {name.lower(): value.strip() for name, _, value in fields})
+        response = Response(*_parse_head((yield from self._until(b"\r\n\r\n"))))
+        is_framed = "content-length" in response.headers or "transfer-encoding" in response.headers
+        response.closes = not is_framed or _asks_to_close(response.headers)
         if response.headers.get("transfer-encoding", "").lower() == "chunked":
             while size := int((yield from self._until(b"\r\n")).partition(b";")[0], 16):
                 yield from self._take(size)
