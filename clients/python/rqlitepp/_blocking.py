@@ -12,7 +12,17 @@ from . import _url
 from ._cluster import Cluster, Patience
 from ._connection import LEGACY_TRANSACTION_CONTROL, Connection
 from ._errors import InterfaceError, OutcomeUnknown
-from ._http import ConnectTimeout, Exchange, Interrupted, Lost, NotSent, Response, ResponseReader, Steps
+from ._http import (
+    SILENCE_SECONDS,
+    ConnectTimeout,
+    Exchange,
+    Interrupted,
+    Lost,
+    NotSent,
+    Response,
+    ResponseReader,
+    Steps,
+)
 from ._probes import Silence, note_response
 from ._rows import Converters
 from ._session import Session
@@ -71,6 +81,7 @@ class BlockingTransport:
 
     def run(self, steps: Steps[T], clean_up: Callable[[], Steps[None]] | None = None) -> T:
         if self._process != os.getpid():  # a thread of the parent may have held the lock
+            self.close()
             self._lock, self._process = threading.RLock(), os.getpid()
         with self._lock:
             self._interrupted = False
@@ -114,19 +125,21 @@ class BlockingTransport:
             self._interrupted = False
             raise Interrupted("interrupted")
 
-    def _exchange(self, exchange: Exchange) -> Response:
-        if self._idle and not (self._idle.node == exchange.node and self._idle.is_idle()):
-            self.close()
-        connection, self._idle = self._idle, None
+    def _connect(self, exchange: Exchange) -> Socket:
         try:
-            if not connection:
-                connection = Socket(exchange.node, self._settings.tls, exchange.connect_seconds)
-                if self._settings.tls:  # without a handshake, only the node's kernel has responded
-                    note_response(exchange.node)
+            connection = Socket(exchange.node, self._settings.tls, exchange.connect_seconds)
         except Silent as error:
             raise ConnectTimeout(error) from None
         except Broken as error:
             raise NotSent(error) from error.__cause__
+        if self._settings.tls:  # without a handshake, only the node's kernel has responded
+            note_response(exchange.node)
+        return connection
+
+    def _exchange(self, exchange: Exchange) -> Response:
+        if self._idle and not (self._idle.node == exchange.node and self._idle.is_idle()):
+            self.close()
+        connection, self._idle = self._idle or self._connect(exchange), None
         try:
             response = self._await_response(connection, exchange)
             self._idle = None if response.closes else connection
@@ -136,22 +149,28 @@ class BlockingTransport:
                 connection.close()
 
     def _await_response(self, connection: Socket, exchange: Exchange) -> Response:
-        reader, unsent = ResponseReader(), memoryview(exchange.request)
-        deadline, silence = time.monotonic() + exchange.seconds, Silence(exchange.node, self._settings)
+        reader = ResponseReader()
+        silence: Silence | None = None
+        unsent: bytes | memoryview = exchange.request
+        left = exchange.seconds
+        deadline = time.monotonic() + left
         while True:
-            seconds = min(silence.seconds, deadline - time.monotonic())
+            seconds = min(silence.seconds if silence else SILENCE_SECONDS, left)
             try:
                 if unsent:
-                    unsent = unsent[connection.send(unsent[: 1 << 20], seconds) :]
+                    count = connection.send(unsent[: 1 << 20], seconds)
+                    unsent = memoryview(unsent)[count:] if count < len(unsent) else b""
                 elif response := reader.feed(connection.receive(seconds)):
                     return response
-                silence.reset()
+                silence = None
             except Silent:
                 self._check_interrupted()
                 if time.monotonic() >= deadline:
                     raise Interrupted("statement_timeout has passed") from None
+                silence = silence or Silence(exchange.node, self._settings)
                 silence.check()
             except Broken as error:
                 if not unsent:
                     raise Lost(error) from error
-                unsent = memoryview(b"")  # the node may have responded without reading all of it
+                unsent = b""  # the node may have responded without reading all of it
+            left = deadline - time.monotonic()

@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 from ._url import Node
 
 T = TypeVar("T")
+_RECEIVED_BYTES_MAX = 1 << 16  # more than a record, so TLS never buffers what a poll would miss
 
 
 class Broken(Exception):
@@ -29,12 +30,26 @@ class Silent(Exception):
 def _checked(call: Callable[..., T], *arguments: Any) -> T:
     try:
         return call(*arguments)
-    except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
-        raise
     except OSError as error:
-        if error.errno is None:  # not from the operating system
-            raise
+        _raise_unless_blocked(error)
+        raise
+
+
+def _raise_unless_blocked(error: OSError) -> None:
+    if error.errno is None:  # not from the operating system
+        raise error
+    if not isinstance(error, BlockingIOError | ssl.SSLWantReadError | ssl.SSLWantWriteError):
         raise Broken(error) from error
+
+
+def _poll_of(descriptor: int, writes: bool) -> Callable[[float], object]:
+    """The function waits for so many milliseconds, and returns whether the socket is ready."""
+    if hasattr(select, "poll"):
+        poll = select.poll()
+        poll.register(descriptor, select.POLLOUT if writes else select.POLLIN)
+        return poll.poll
+    own = [descriptor]
+    return lambda ms: any(select.select([] if writes else own, own if writes else [], own, ms / 1000))
 
 
 def addresses_of(node: Node) -> list[Any]:
@@ -48,7 +63,7 @@ class Socket:
     _socket: socket.socket
 
     def __init__(self, node: Node, tls: ssl.SSLContext | None, seconds: float, addresses: Sequence[Any] = ()) -> None:
-        self.node, self._process = node, os.getpid()
+        self.node = node
         *others, last = addresses or addresses_of(node)
         for family, _, _, _, address in others:
             try:
@@ -63,16 +78,25 @@ class Socket:
             self._socket = secure = _checked(wrap, self._socket)
             self._retry(seconds, False, secure.do_handshake)
 
-    def send(self, data: memoryview, seconds: float) -> int:
+    def send(self, data: bytes | memoryview, seconds: float) -> int:
+        try:
+            return self._socket.send(data)
+        except OSError as error:
+            _raise_unless_blocked(error)
         return self._retry(seconds, True, self._socket.send, data)
 
     def receive(self, seconds: float) -> bytes:
-        self._wait(False, seconds)  # TLS has nothing buffered, because its records are smaller than this buffer
-        return self._retry(seconds, False, self._socket.recv, 1 << 16)
+        if not self._poll_input(1000 * seconds if seconds > 0 else 0):
+            raise Silent("timed out")
+        try:
+            return self._socket.recv(_RECEIVED_BYTES_MAX)
+        except OSError as error:
+            _raise_unless_blocked(error)
+        return self._retry(seconds, False, self._socket.recv, _RECEIVED_BYTES_MAX)
 
     def is_idle(self) -> bool:
         """A request on a connection that the node has closed would count as lost, and cost its transaction a replay."""
-        return self._process == os.getpid() and not self._is_ready(False, 0)
+        return not self._poll_input(0)
 
     def close(self) -> None:
         if hasattr(self, "_socket"):
@@ -82,6 +106,7 @@ class Socket:
 
     def _connect(self, family: int, address: Any, seconds: float) -> None:
         self._socket = _checked(socket.socket, family)
+        self._poll_input = _poll_of(self._socket.fileno(), writes=False)
         self._socket.setblocking(False)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
@@ -105,13 +130,5 @@ class Socket:
             self._wait(writes, deadline - time.monotonic())
 
     def _wait(self, writes: bool, seconds: float) -> None:
-        if not self._is_ready(writes, max(seconds, 0)):
+        if not _poll_of(self._socket.fileno(), writes)(1000 * max(seconds, 0)):
             raise Silent("timed out")
-
-    def _is_ready(self, writes: bool, seconds: float) -> bool:
-        if not hasattr(select, "poll"):
-            own = [self._socket]
-            return any(select.select([] if writes else own, own if writes else [], own, seconds))
-        poll = select.poll()
-        poll.register(self._socket, select.POLLOUT if writes else select.POLLIN)
-        return bool(poll.poll(1000 * seconds))
