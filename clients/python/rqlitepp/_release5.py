@@ -10,19 +10,17 @@ from ._cluster import Cluster, Patience, until_responded
 from ._errors import TransactionAborted, error_named
 from ._http import Lost, Steps
 from ._reply import Reply
-from ._statement import Statement, _json
+from ._statement import Statement, examine
 from ._transaction import Transaction
 
 FEATURE_VERSION = 17
 
 
 def without_locking_clauses(statement: Statement, elements: Sequence[bytes]) -> Sequence[bytes]:
-    if not statement.locks:
-        return elements
     sql = statement.sql
     for begin, end in statement.locking_clauses:
         sql = sql[:begin] + sql[end:]
-    old, new = (b"[" + _json(text).encode() for text in (statement.sql, sql))
+    old, new = statement.opening.encode(), examine(sql).opening.encode()
     return [new + element.removeprefix(old) for element in elements]
 
 

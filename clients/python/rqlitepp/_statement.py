@@ -6,7 +6,7 @@ import json
 import math
 import re
 import sqlite3
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -32,10 +32,10 @@ _LOCKING_CLAUSE = re.compile(
 )
 _PARAMETERS_MAX = 250_000  # above SQLite's limit
 _CACHED_BYTES = 4096
-_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), check_circular=False).encode
+_quoted = json.JSONEncoder(ensure_ascii=False).encode  # only for strings, which take a short path in it
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, slots=True)
 class Statement:
     sql: str
     verb: str  # the keyword after any WITH clause, "COMMIT" for END, or "ROLLBACK TO"; empty: there is no statement
@@ -48,31 +48,19 @@ class Statement:
     inspects: bool  # a PRAGMA that sets nothing
     locking_clauses: tuple[tuple[int, int], ...]  # where FOR UPDATE or FOR SHARE begins and ends; the last one first
     nowait: bool
-
-    @property
-    def locks(self) -> bool:
-        return bool(self.locking_clauses)
-
-    @property
-    def is_plain_query(self) -> bool:
-        return (self.only_reads or self.inspects) and not self.locks
-
-    @property
-    def only_reads(self) -> bool:
-        return self.verb in ("SELECT", "VALUES", "EXPLAIN")
-
-    @property
-    def changes_rows(self) -> bool:
-        return self.verb in _CHANGES
-
-    @property
-    def controls_transaction(self) -> bool:
-        return self.verb in _CONTROL
+    locks: bool
+    only_reads: bool
+    is_plain_query: bool  # it reads or inspects, and takes no lock
+    changes_rows: bool
+    controls_transaction: bool
+    opening: str  # its element, up to the parameters
 
     def element(self, parameters: Parameters) -> bytes:
         """This statement as an element of a request's body."""
-        values = self._by_name(parameters) if isinstance(parameters, Mapping) else self._by_position(parameters)
-        return _json([self.sql, *map(_encode, values)]).encode()
+        values: Iterable[Any] = parameters
+        if type(parameters) not in (tuple, list) or len(parameters) != len(self.names):
+            values = self._by_name(parameters) if isinstance(parameters, Mapping) else self._by_position(parameters)
+        return f"{','.join([self.opening, *map(_encoded, values)])}]".encode()
 
     def _by_position(self, parameters: Sequence[Any]) -> Sequence[Any]:
         if not hasattr(parameters, "__len__") or not hasattr(parameters, "__getitem__"):
@@ -123,6 +111,8 @@ def _examine(sql: str) -> Statement:
     mode = " ".join(tokens[1:]).upper() if verb == "BEGIN" else None
     may_lock = verb in ("SELECT", "EXPLAIN", *_CHANGES) and "FOR" in map(str.upper, tokens)
     locking_clauses, nowait = _locking_clauses(sql) if may_lock else ((), False)
+    only_reads = verb in ("SELECT", "VALUES", "EXPLAIN")
+    inspects = verb == "PRAGMA" and _INSPECTS.fullmatch(" ".join(tokens)) is not None
     return Statement(
         sql,
         verb,
@@ -132,9 +122,15 @@ def _examine(sql: str) -> Statement:
         is_concurrent,
         is_read_committed=mode == "READ COMMITTED",
         is_bare_begin=mode in ("", "TRANSACTION"),
-        inspects=verb == "PRAGMA" and _INSPECTS.fullmatch(" ".join(tokens)) is not None,
+        inspects=inspects,
         locking_clauses=locking_clauses,
         nowait=nowait,
+        locks=bool(locking_clauses),
+        only_reads=only_reads,
+        is_plain_query=(only_reads or inspects) and not locking_clauses,
+        changes_rows=verb in _CHANGES,
+        controls_transaction=verb in _CONTROL,
+        opening="[" + _quoted(sql),
     )
 
 
@@ -193,24 +189,25 @@ def _parameter_names(tokens: list[str]) -> tuple[str | None, ...]:
     return tuple(names)
 
 
-def _encode(value: Any) -> Any:
+def _encoded(value: Any) -> str:
     if value is None:
-        return None
+        return "null"
     if type(value) not in (int, float, str) or (type(value), sqlite3.PrepareProtocol) in sqlite3.adapters:
         value = sqlite3.adapt(value, sqlite3.PrepareProtocol, value)
     if isinstance(value, str):
-        return ["text", value] if "'" in value else value  # the server would take x'41' for a BLOB
+        text = _quoted(value)
+        return f'["text",{text}]' if "'" in value else text  # the server would take x'41' for a BLOB
     if isinstance(value, int):
         if not -(2**63) <= value < 2**63:
             raise OverflowError("the integer does not fit in SQLite's 64 bits")
-        return value
+        return int.__repr__(value)
     if isinstance(value, float):
         if math.isfinite(value):
-            return value
-        return None if math.isnan(value) else ["real", "Infinity" if value > 0 else "-Infinity"]
+            return float.__repr__(value)
+        return "null" if math.isnan(value) else '["real","Infinity"]' if value > 0 else '["real","-Infinity"]'
     if value is None:  # from an adapter
-        return None
+        return "null"
     try:
-        return ["blob", base64.b64encode(memoryview(value)).decode()]
+        return f'["blob","{base64.b64encode(memoryview(value)).decode()}"]'
     except TypeError:
         raise ProgrammingError(f"a parameter of type {type(value).__name__} is not supported") from None
