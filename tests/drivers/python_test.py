@@ -190,6 +190,41 @@ def test_the_parsers_accept_any_split_and_survive_any_input():
             _statement.examine("".join(dice.choices([*"'\"`[]?:$;()-/*\n 9é", "WITH", "PRAGMA", "RELEASE"], k=8)))
 
 
+def test_a_response_in_one_piece_is_read_like_one_in_several():
+    def read(*pieces):
+        reader = _http.ResponseReader()
+        with contextlib.suppress(_http.Lost):
+            for piece in (*pieces, b""):
+                if response := reader.feed(piece):
+                    return response.status, response.headers.get("x"), response.closes, response.body
+
+    dice = random.Random(1)
+    starts = [b"HTTP/1.1 200 OK"] * 4 + [b"HTTP/1.0 200 OK", b"HTTP/1.1 503 Busy", b"HTTP/1.1 2000 ", b"x"]
+    lines = [b"Content-Length: 5"] * 4 + [b"X: y", b"connection: Close", b"Transfer-Encoding: chunked", b""]
+    lines += [b"content-length: 2", b"Content-Length: 05"]
+    bodies = [b"hello", b"hell", b"hello!", b"0\r\n\r\n", b"\r\nContent-Length: 1\r\n\r\nx"]
+    for _ in range(5000):
+        head = b"\r\n".join([dice.choice(starts), *dice.choices(lines, k=dice.randrange(4))])
+        data = head + b"\r\n\r\n" + dice.choice(bodies)
+        assert read(data) == read(data[:1], data[1:]), data
+
+
+def test_rows_keep_their_bounds_whatever_their_text_contains():
+    dice = random.Random(1)
+    ours, plain = rqlitepp.connect(new_database()), sqlite3.connect(":memory:")
+
+    def text():
+        return "".join(dice.choices(["],[", "]", "[", ",", '"', "\\", "\n", '{"blob":', "é"], k=dice.randrange(3)))
+
+    for _ in range(200):
+        width, height = dice.randrange(1, 4), dice.randrange(1, 4)
+        values = [dice.choice([text(), text().encode(), None, -1, 0.5, True]) for _ in range(width * height)]
+        rows = ", ".join([f"({', '.join('?' * width)})"] * height)
+        sql = f"SELECT *, 0 AS '{text()}' FROM (VALUES {rows}) LIMIT {dice.randrange(4)}"
+        found, expected = (connection.execute(sql, values) for connection in (ours, plain))
+        assert (found.description, repr(found.fetchall())) == (expected.description, repr(expected.fetchall())), sql
+
+
 def is_running(url):
     statements = node().json("GET", f"/d/{url.rpartition('/')[2]}/activity")["statements"]
     return any("RECURSIVE" in one["sql"] for one in statements)

@@ -4,48 +4,73 @@ import base64
 import itertools
 import json
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from ._http import Lost, Response
 from ._spool import SPOOLED, Spool
 
 Row = tuple[Any, ...]
+_raw_decode = json.JSONDecoder().raw_decode
 
 
 class Reply:
     """The response to one request, whose elements are executions of the same statement."""
 
+    preceding = 0  # elements before those, such as a BEGIN
+    is_concurrent = False  # its transaction is
+    _insert_id_was_read = False
+
     def __init__(self, response: Response, request_number: int) -> None:
         self._body, self._spool = response.body, response.spool
-        self.size = len(self._body) if self._spool is None else self._spool.size
         try:
-            self._json = json.loads(self._body)
-            self._results: list[dict[str, Any]] = self._json["results"]
-            self._facts: list[dict[str, Any]] = self._json["statements"]
-            self.token: str = self._json["session"]
-            self.state: str = self._json["transaction"]
+            self._json = fields = _parsed(response.body)
+            results: list[dict[str, Any]] = fields["results"]
+            self._results, self._facts = results, fields["statements"]
+            self.token: str = fields["session"]
+            self.state: str = fields["transaction"]
         except (ValueError, KeyError, TypeError) as error:
             raise Lost("the response is not from rqlite++") from error
-        if self._json.get("request_number", request_number) != request_number:  # Release 4 does not echo it
+        if fields.get("request_number", request_number) != request_number:  # Release 4 does not echo it
             raise Lost("the response belongs to another request")
-        self.term: int = self._json.get("term", 0)
-        self.feature_version: int = self._json.get("feature_version", 0)
-        self.token_after: str = self._json.get("session_after", "")  # only while READ COMMITTED is pending
-        self.replay_context: str = self._json.get("replay_context", "")
-        self.generation: int = self._json.get("generation", 0)
-        self.preceding = 0  # elements before those, such as a BEGIN
-        self.is_concurrent = False  # its transaction is
-        self.count = len(self._results)
-        self.cause: str | None = self._json.get("cause")
-        self.was_logged = "raft_index" in self._json
-        self._values = self._results[-1].pop("values", ()) if self._results else ()
-        self._last = self._results[-1] | self._facts[-1] if self._results else {}
-        self.code: str | None = self._last.get("code")
-        self.message: str = self._last.get("error", "")
-        self.columns: list[str] = self._last.get("columns") or []
-        self.types: list[str] = self._last.get("types") or []
-        self._insert_id_was_read = False
+        self.term: int = fields.get("term", 0)
+        self.feature_version: int = fields.get("feature_version", 0)
+        self.cause: str | None = fields.get("cause")
+        self._values = results[-1].pop("values", ()) if results else ()
+        last: dict[str, Any] = results[-1] | self._facts[-1] if results else {}
+        self._last = last
+        self.code: str | None = last.get("code")
+        self.columns: list[str] = last.get("columns") or []
+        self.types: list[str] = last.get("types") or []
+
+    @property
+    def size(self) -> int:
+        return len(self._body) if self._spool is None else self._spool.size
+
+    @property
+    def count(self) -> int:
+        return len(self._results)
+
+    @property
+    def message(self) -> str:
+        return str(self._last.get("error", ""))
+
+    @property
+    def token_after(self) -> str:
+        """Only while READ COMMITTED is pending."""
+        return str(self._json.get("session_after", ""))
+
+    @property
+    def replay_context(self) -> str:
+        return str(self._json.get("replay_context", ""))
+
+    @property
+    def generation(self) -> int:
+        return int(self._json.get("generation", 0))
+
+    @property
+    def was_logged(self) -> bool:
+        return "raft_index" in self._json
 
     @property
     def had_no_effect(self) -> bool:
@@ -57,15 +82,18 @@ class Reply:
 
     def rows(self) -> Iterator[Row]:
         if self._spool is not None and self._values == SPOOLED:
-            return _SpooledRows(self._spool)
+            return _SpooledRows(self._spool, len(self.columns))
         # A transaction keeps its replies, and parsed rows are ten times as large as their text.
         values, self._values = self._values, None
         if values is None:
-            values = json.loads(self._body)["results"][-1].get("values", ()) if self._results else ()
-        return _decoded(values, self._body)
+            values = _parsed(self._body)["results"][-1].get("values", ()) if self._results else ()
+        return _decoded(values, len(self.columns), self._body)
 
     def rows_affected(self) -> int:
-        return sum(part.get("rows_affected", 0) for part in self._results[self.preceding :] + self._facts)
+        count: int = 0
+        for part in self._results[self.preceding :] + self._facts:
+            count += part.get("rows_affected", 0)
+        return count
 
     @property
     def lacks_insert_id(self) -> bool:
@@ -100,7 +128,8 @@ class Reply:
 class _SpooledRows(Iterator[Row]):
     """Not a generator, which after an exception would appear to have no more rows."""
 
-    def __init__(self, spool: Spool) -> None:
+    def __init__(self, spool: Spool, width: int) -> None:
+        self._width = width
         self._spool: Spool | tuple[bytes, ...] = spool
         self._rows: Iterator[Row] = iter(())
         self._next_batch = 0
@@ -115,11 +144,28 @@ class _SpooledRows(Iterator[Row]):
                     self._spool = ()  # frees the file
                     raise StopIteration
                 text = self._spool[self._next_batch]
-                self._rows, self._next_batch = _decoded(json.loads(text), text), self._next_batch + 1
+                self._rows, self._next_batch = _decoded(_parsed(text), self._width, text), self._next_batch + 1
             return first
 
 
-def _decoded(rows: list[list[Any]], text: bytes) -> Iterator[Row]:
+def _parsed(body: bytes) -> Any:
+    """Like json.loads(), but it may join the rows of a result into one, which spares a list for each.
+
+    Rows are the only arrays in an array. A line break is invalid in a string, so no string is changed unnoticed.
+    """
+    text = body.decode("utf-8", "surrogatepass").strip()
+    try:
+        value, end = _raw_decode(text.replace("],[", ",\n\n"))
+    except ValueError:
+        value, end = _raw_decode(text)
+    if end != len(text):
+        raise ValueError("extra data")
+    return value
+
+
+def _decoded(values: Sequence[list[Any]], width: int, text: bytes) -> Iterator[Row]:
+    """Each list in `values` has the cells of one or more rows."""
+    cells = values[0] if len(values) == 1 else list(itertools.chain.from_iterable(values))
     if b'{"blob":' in text:
-        rows = [[base64.b64decode(one["blob"]) if type(one) is dict else one for one in row] for row in rows]
-    return iter(list(map(tuple, rows)))
+        cells = [base64.b64decode(one["blob"]) if type(one) is dict else one for one in cells]
+    return iter(list(zip(*[iter(cells)] * width, strict=True)))
