@@ -164,7 +164,9 @@ class BaseConnection:
             raise ProgrammingError("Cannot operate on a closed database.")
 
     def _begins_before(self, statement: Statement) -> bool:
-        if self.in_transaction or statement.verb in ("BEGIN", "COMMIT", "ROLLBACK", "VACUUM"):
+        if self._autocommit is True or self._session.in_transaction:
+            return False
+        if statement.verb in ("BEGIN", "COMMIT", "ROLLBACK", "VACUUM"):
             return False
         if self._autocommit == LEGACY_TRANSACTION_CONTROL:
             if statement.verb == "SAVEPOINT":  # by itself, it would begin a DEFERRED transaction
@@ -176,6 +178,12 @@ class BaseConnection:
         return not self._autocommit and (statement.verb, statement.subject) != ("PRAGMA", "FOREIGN_KEYS")
 
     def _execute(self, statement: Statement, elements: list[bytes]) -> Steps[Reply | None]:
+        """Not a generator itself, because each level of them costs time, and most statements need no preparation."""
+        if self._session.foreign_keys_were_off or statement.is_bare_begin or self._begins_before(statement):
+            return self._prepare_and_execute(statement, elements)
+        return self._session.execute(statement, elements)
+
+    def _prepare_and_execute(self, statement: Statement, elements: list[bytes]) -> Steps[Reply | None]:
         if self._isolation_level != READ_COMMITTED and not statement.is_read_committed:
             yield from self._session.leave_read_committed()
         if self._begins_before(statement):
@@ -251,8 +259,8 @@ class BaseCursor:
         pass
 
     def _check_open(self) -> None:
-        self._connection._check_open()
-        if self._closed:
+        if self._closed or self._connection._closed:
+            self._connection._check_open()
             raise ProgrammingError("Cannot operate on a closed cursor.")
 
     def _start(self, sql: str) -> Statement:
@@ -272,7 +280,7 @@ class BaseCursor:
             self._insert, self._insert_sql = reply, statement.sql
         if reply.columns:
             names = column_names(reply, self._connection._detect_types)
-            self.description = tuple((name, None, None, None, None, None, None) for name in names)
+            self.description = tuple([(name, None, None, None, None, None, None) for name in names])
             self.column_types = tuple(reply.types)
             self._converters = column_converters(reply, self._connection._converters, self._connection._detect_types)
             self._rows = reply.rows()
@@ -314,7 +322,7 @@ class BaseCursor:
 
     def _fetch(self, count: int | None) -> list[Any]:
         self._check_open()
-        rows = itertools.islice(self._rows, count)
+        rows = self._rows if count is None else itertools.islice(self._rows, count)
         is_plain = not self._converters and self.row_factory is None and self._connection.text_factory is str
         return list(rows) if is_plain else [self._presented(row) for row in rows]
 

@@ -47,7 +47,7 @@ class Session:
         self._cluster = Cluster(settings)
         self._target = f"{settings.prefix}/db/session?exact&raft_index&timeout=24h"
         self._foreign_keys_are_set = False
-        self._foreign_keys_were_off = False  # until a READ COMMITTED transaction began
+        self.foreign_keys_were_off = False  # until a READ COMMITTED transaction began
         self.had_foreign_keys = False  # before a script that may have turned them off
         self._owes_foreign_keys = False  # the connection has returned to a pool since
         self._token = ""
@@ -77,10 +77,12 @@ class Session:
     def execute(self, statement: Statement, elements: Sequence[bytes]) -> Steps[Reply | None]:
         """None: there is no result. For several elements outside of a transaction, it means that none has taken effect,
         and that they must be executed one by one."""
-        yield from self.abandon()
-        if statement.verb != "ROLLBACK" and not statement.is_plain_query:
+        if self._unfinished or self._process != os.getpid():
+            yield from self.abandon()
+        may_want_rowid = self._transaction and self._transaction.wanted_rowid
+        if may_want_rowid and statement.verb != "ROLLBACK" and not statement.is_plain_query:
             yield from self._fetch_wanted_rowid_before(statement)
-        self._unfinished, self._was_autocommit = statement, not self.in_transaction
+        self._unfinished, self._was_autocommit = statement, not (self._transaction or self._aborted)
         self._commit_was_interrupted = False
         self.has_only_queried &= statement.is_plain_query
         try:
@@ -145,12 +147,12 @@ class Session:
             return None
         if self._transaction is None and statement.verb in ("BEGIN", "SAVEPOINT"):
             self._begin([] if statement.verb == "SAVEPOINT" else None)
-        if self._is_release_5():
+        if statement.locks and self._is_release_5():
             elements = _release5.without_locking_clauses(statement, elements)
         if self._transaction:
             return (yield from self._execute_in(self._transaction, statement, elements, patience))
         if statement.subject == "FOREIGN_KEYS" and not statement.inspects:
-            self._foreign_keys_are_set, self._foreign_keys_were_off = True, False
+            self._foreign_keys_are_set, self.foreign_keys_were_off = True, False
         return (yield from self._autocommit(statement, _body_of(elements), len(elements) > 1, patience))
 
     def _is_release_5(self) -> bool:
@@ -222,7 +224,7 @@ class Session:
         self._process, self._request_number = os.getpid(), secrets.randbits(48)
 
     def _new_identity(self) -> str:
-        return f"&transaction_id={secrets.token_hex(16)}&transaction_term={self._term}"
+        return f"&transaction_id={os.urandom(16).hex()}&transaction_term={self._term}"
 
     def _send(self, body: bytes, patience: Patience, token: str, query: str = "", headers: str = "") -> Steps[Reply]:
         self._request_number += 1
@@ -252,7 +254,7 @@ class Session:
         return self._accept((yield from until_responded(lambda: self._send(body, patience, self._token), patience)))
 
     def _autocommit(self, statement: Statement, body: bytes, is_batch: bool, patience: Patience) -> Steps[Reply | None]:
-        key = f"Idempotency-Key: {secrets.token_hex(16)}\r\n"
+        key = f"Idempotency-Key: {os.urandom(16).hex()}\r\n"
         writes, in_doubt, begun = not statement.only_reads, False, time.monotonic()
         needs_token = writes and begun - self._token_issued > _TOKEN_RENEWAL_SECONDS
         earlier, self._unsettled = self._unsettled, key if writes else self._unsettled
@@ -326,16 +328,16 @@ class Session:
 
     def leave_read_committed(self) -> Steps[None]:
         """The next user of a pooled connection must not inherit its foreign keys."""
-        if self._foreign_keys_were_off and not self.in_transaction:
+        if self.foreign_keys_were_off and not self.in_transaction:
             yield from self._renew_token(Patience(self.settings.failover_timeout), b'["PRAGMA foreign_keys=0"]')
-            self._foreign_keys_are_set = self._foreign_keys_were_off = False
+            self._foreign_keys_are_set = self.foreign_keys_were_off = False
 
     def _enable_foreign_keys(self, patience: Patience) -> Steps[None]:
         if not self._foreign_keys_are_set:
             before = yield from self._renew_token(patience, b'["PRAGMA foreign_keys"]')
             if list(before.rows()) != [(1,)]:
                 yield from self._renew_token(patience, b'["PRAGMA foreign_keys=1"]')
-                self._foreign_keys_were_off = True
+                self.foreign_keys_were_off = True
             self._foreign_keys_are_set = True
 
     def _query_before_lock(
