@@ -1,20 +1,18 @@
 package rqlitepp;
 
-import java.net.ConnectException;
-import java.net.InetAddress;
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.net.SocketTimeoutException;
 import java.net.URI;
-import java.net.UnknownHostException;
-import java.net.http.HttpClient;
-import java.net.http.HttpConnectTimeoutException;
-import java.net.http.HttpRequest;
-import java.net.http.HttpResponse;
+import java.nio.ByteBuffer;
 import java.security.cert.CertificateException;
 import java.security.cert.CertificateExpiredException;
 import java.sql.SQLException;
-import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collections;
-import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
@@ -22,34 +20,31 @@ import java.util.Objects;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import javax.net.ssl.SSLHandshakeException;
 
 /** Sends a request to some node of the list, until one has taken it. It belongs to one session. */
 final class Cluster {
-    private static final Duration CONNECT_TIME = Duration.ofSeconds(2);
     /** Of a node, after which another connection checks that it is alive. */
     private static final long SILENCE_MILLIS = 500;
     private static final long PROBE_MILLIS = 1000;
-    private static final String RETRIES_POSTS = "jdk.httpclient.enableAllMethodRetry";
     private static final String LEADER_PROBE = "/db/query?redirect&timeout=100ms&q=SELECT+1";
     /** A leader that was replaced without noticing it would still serve a weak read. */
     private static final String LEADER_CHECK = "/db/query?redirect&level=linearizable&q=SELECT+1";
     private static final int NO_RESPONSE = 1000;
     private static final int REFUSED = 999;
 
-    /** A client has threads and cannot be closed, so all connections with the same files share one. */
-    private static final Map<TlsFiles, HttpClient> CLIENTS = new HashMap<>();
-    /** By client and node. All connections that wait for the node share it, and none of them can cancel it. */
+    /** By links and node. All connections that wait for the node share it, and none of them can cancel it. */
     private static final Map<List<Object>, Probe> LATEST_PROBES = new ConcurrentHashMap<>();
 
     private final Settings settings;
-    private final HttpClient client;
+    private final Links links;
     private final Choice choice;
     private String node;
     private String failed;
+    /** That of the latest request, until {@link #release}. */
+    private Link link;
 
     private record Probe(long begun, CompletableFuture<Integer> status) {
         long millisUntilNext() {
@@ -59,10 +54,7 @@ final class Cluster {
 
     Cluster(Settings settings) throws SQLException {
         this.settings = settings;
-        if (!System.getProperty(RETRIES_POSTS, "false").equalsIgnoreCase("false")) {
-            throw Settings.invalid("the system property " + RETRIES_POSTS + " could run a statement twice; remove it");
-        }
-        client = clientFor(settings.tls);
+        links = Links.of(settings.tls);
         choice = Choice.of(settings);
         node = choice.node();
         for (String address : settings.nodes) {
@@ -73,65 +65,114 @@ final class Cluster {
         }
     }
 
-    private static synchronized HttpClient clientFor(TlsFiles files) throws SQLException {
-        if (!CLIENTS.containsKey(files)) {
-            HttpClient.Builder builder = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1)
-                    .proxy(HttpClient.Builder.NO_PROXY).connectTimeout(CONNECT_TIME);
-            CLIENTS.put(files, (files == null ? builder : builder.sslContext(files.load())).build());
-        }
-        return CLIENTS.get(files);
-    }
-
     /** Returns the body of a successful response. Only after a LOST failure or a doubt may the request have run. */
-    ResponseBody send(Deadline deadline, String target, String body, String key) throws Failure {
+    Spool send(Deadline deadline, String target, String body, String key) throws Failure {
         Map<String, String> failures = new TreeMap<>();
         Set<String> untrusted = new HashSet<>();
+        byte[] content = body.getBytes(UTF_8);
+        String headers = "Content-Type: application/json\r\nContent-Length: " + content.length + "\r\n"
+                + "Keep-Alive: rqlite-session\r\n" // the node rolls back when the socket closes
+                + (key == null ? "" : "Idempotency-Key: " + key + "\r\n");
         while (true) {
             if (deadline.isInterrupted()) {
                 deadline.waitAfter("the statement has not completed");
             }
             String chosen = choose(deadline);
-            boolean isOverloaded = false;
+            Link.Watch watch = new NodeWatch(deadline, chosen);
+            boolean mayHaveArrived = false;
+            boolean stays;
             try {
-                HttpRequest.Builder request = request(chosen, target).header("Content-Type", "application/json")
-                        .header("Keep-Alive", "rqlite-session") // the node rolls back when the socket closes
-                        .POST(HttpRequest.BodyPublishers.ofString(body));
-                HttpResponse<ResponseBody> response =
-                        exchange(deadline, chosen, key == null ? request : request.header("Idempotency-Key", key));
-                if (response.statusCode() == 200) {
+                Link own = take(chosen, watch);
+                mayHaveArrived = true;
+                Response response = exchange(own, head("POST", chosen, target, headers), content, watch);
+                link = response.keepsAlive ? own : null;
+                if (response.status == 200) {
                     choice.responded(chosen);
-                    return response.body();
+                    return response.body;
                 }
                 failures.put(chosen, whyNotTaken(deadline, response));
-                isOverloaded = isOverload(response);
-            } catch (UnknownHostException e) {
-                failures.put(chosen, e.toString());
-            } catch (CompletionException e) {
-                if (causeOf(e, OutOfMemoryError.class) instanceof OutOfMemoryError error) {
-                    throw error;
+                stays = response.status == 503 && response.asksToWait; // it works, but has no room for the request
+            } catch (IOException e) {
+                // With TLS 1.3, a node's refusal of the client's certificate arrives after the request was sent.
+                if (mayHaveArrived && !(e instanceof SSLHandshakeException)) {
+                    throw deadline.isInterrupted() ? Failure.lost("no response yet") : lose(describe(e));
                 }
-                if (causeOf(e, ConnectException.class, HttpConnectTimeoutException.class) == null
-                        && causeOf(e, SSLHandshakeException.class) == null) {
-                    throw lose(e.getCause().toString());
-                }
-                isOverloaded = causeOf(e, HttpConnectTimeoutException.class) != null && choice.isOnlyBusy(chosen);
+                stays = deadline.isInterrupted() || e instanceof SocketTimeoutException && choice.isOnlyBusy(chosen);
                 Throwable certificate = causeOf(e, CertificateException.class);
-                failures.put(chosen, Objects.requireNonNullElse(certificate, e.getCause()).toString());
+                failures.put(chosen, Objects.requireNonNullElse(certificate, e).toString());
                 if (certificate != null && untrusted.add(chosen) && untrusted.size() == settings.nodes.size()) {
                     throw Failure.named(Failure.UNAVAILABLE, failures + "; " + remedyFor(certificate));
                 }
             }
-            if (!isOverloaded) {
+            if (!stays) {
                 leave();
             }
             deadline.waitAfter(failures.toString());
         }
     }
 
-    /** Whether the node works, but has no room for a request that it has not taken. */
-    private static boolean isOverload(HttpResponse<ResponseBody> response) {
-        return response.statusCode() == 503 && (response.headers().firstValue("Retry-After").isPresent()
-                || response.headers().allValues("X-Rqlite-Overloaded").contains("true"));
+    /** The caller becomes the owner of the link. */
+    private Link take(String address, Link.Watch watch) throws IOException {
+        if (link != null && !link.address.equals(address)) {
+            release();
+        }
+        Link own = link;
+        link = null;
+        if (own != null && own.isIdle()) {
+            return own;
+        }
+        if (own != null) {
+            own.close();
+        }
+        return links.take(address, watch);
+    }
+
+    /** Lets other sessions use the socket. They may close it, which would roll back a transaction that it carries. */
+    void release() {
+        if (link != null) {
+            links.put(link);
+            link = null;
+        }
+    }
+
+    private byte[] head(String method, String address, String target, String headers) {
+        String defaultPort = settings.tls == null ? ":80" : ":443";
+        String host = address.endsWith(defaultPort) ? address.substring(0, address.lastIndexOf(':')) : address;
+        String login = settings.authorization.isEmpty() ? "" : "Authorization: " + settings.authorization + "\r\n";
+        return (method + " " + target + " HTTP/1.1\r\nHost: " + host + "\r\nUser-Agent: rqlitepp-jdbc\r\n" + login
+                + headers + "\r\n").getBytes(UTF_8);
+    }
+
+    /** Sends the request once. It closes the link unless it returns a response with keepsAlive. */
+    private static Response exchange(Link link, byte[] head, byte[] content, Link.Watch watch) throws IOException {
+        boolean keepsAlive = false;
+        try {
+            boolean wasSent = true;
+            try {
+                write(link, head, content, watch);
+            } catch (InterruptedIOException e) {
+                throw e;
+            } catch (IOException e) {
+                wasSent = false; // the node may have refused the request before its end, and said why
+            }
+            Response response = Response.read(() -> link.read(watch));
+            response.keepsAlive &= wasSent;
+            keepsAlive = response.keepsAlive;
+            return response;
+        } finally {
+            if (!keepsAlive) {
+                link.close();
+            }
+        }
+    }
+
+    /** A small request needs only one packet. */
+    private static void write(Link link, byte[] head, byte[] content, Link.Watch watch) throws IOException {
+        int first = Math.min(content.length, Link.BUFFER_BYTES);
+        byte[] start = Arrays.copyOf(head, head.length + first);
+        System.arraycopy(content, 0, start, head.length, first);
+        link.write(ByteBuffer.wrap(start), watch);
+        link.write(ByteBuffer.wrap(content, first, content.length - first), watch);
     }
 
     /** The JDK has no exception class for a wrong host name, but uses subclasses for an invalid chain. */
@@ -143,44 +184,55 @@ final class Cluster {
                 ? "use a host name that the node's certificate lists" : "the option ca names a certificate authority";
     }
 
-    /** Waits for as long as the node is alive. */
-    private HttpResponse<ResponseBody> exchange(Deadline deadline, String address, HttpRequest.Builder request)
-            throws Failure {
-        CompletableFuture<HttpResponse<ResponseBody>> response = client.sendAsync(request.build(),
-                head -> HttpResponse.BodySubscribers.fromSubscriber(new ResponseBody(), body -> body));
-        long millis = SILENCE_MILLIS;
-        while (!deadline.await(response, millis)) {
-            if (deadline.isInterrupted() && response.cancel(true)) {
-                throw Failure.lost("no response yet");
-            }
-            Probe probe = recentProbe(address);
-            deadline.await(CompletableFuture.anyOf(response, probe.status()), Long.MAX_VALUE);
-            // A refusal is no failure: a node that is shutting down still finishes its requests.
-            if (probe.status().getNow(0) == NO_RESPONSE && !choice.isOnlyBusy(address) && response.cancel(true)) {
-                throw lose("the node does not respond");
-            }
-            millis = probe.millisUntilNext();
+    /** Lets one request wait for as long as its node is alive. */
+    private final class NodeWatch implements Link.Watch {
+        private final Deadline deadline;
+        private final String address;
+        private Probe probe;
+
+        NodeWatch(Deadline deadline, String address) {
+            this.deadline = deadline;
+            this.address = address;
         }
-        return response.join();
+
+        @Override
+        public void check(long silentMillis) throws InterruptedIOException {
+            if (deadline.isInterrupted()) {
+                throw new InterruptedIOException("no response yet");
+            }
+            if (silentMillis < SILENCE_MILLIS) {
+                probe = null;
+                return;
+            }
+            Integer status = probe == null ? null : probe.status().getNow(null);
+            // A refusal is no failure: a node that is shutting down still finishes its requests.
+            if (status != null && status == NO_RESPONSE && !choice.isOnlyBusy(address)) {
+                throw new InterruptedIOException("the node does not respond");
+            }
+            if (probe == null || status != null && probe.millisUntilNext() <= 0) {
+                probe = recentProbe(address);
+            }
+        }
     }
 
     private Probe recentProbe(String address) {
-        return LATEST_PROBES.compute(List.of(client, address), (key, latest) ->
+        return LATEST_PROBES.compute(List.of(links, address), (key, latest) ->
                 latest != null && latest.millisUntilNext() > 0 ? latest
                         : new Probe(System.nanoTime(), probe(address, "/readyz?noleader")));
     }
 
     /** Throws unless the request can be sent again. */
-    private String whyNotTaken(Deadline deadline, HttpResponse<ResponseBody> response) throws Failure {
-        int status = response.statusCode();
+    private String whyNotTaken(Deadline deadline, Response response) throws Failure {
+        int status = response.status;
         String text;
-        try (ResponseBody body = response.body()) {
-            text = body.prefix().isBlank() ? "status " + status : String.format("%.500s", body.prefix().strip());
+        try (response) {
+            text = response.prefix().isBlank() ? "status " + status
+                    : String.format("%.500s", response.prefix().strip());
         }
-        String cause = response.headers().firstValue("X-Rqlite-Cause").orElse("");
+        String cause = response.cause;
         boolean mayPass = status >= 500 && status != 501 || status == 408 || status == 429;
         // A proxy can send any status after the node has run the request. A rejection counts when it is repeated.
-        if (!response.headers().allValues("X-Rqlite-Effect").contains("none")) {
+        if (!response.hadNoEffect) {
             deadline.rejections += mayPass ? 0 : 1;
             if (mayPass || !deadline.endedInDoubt()) {
                 throw lose(text);
@@ -201,6 +253,10 @@ final class Cluster {
             case 503 -> Failure.named("SQLITE_BUSY", text);
             default -> Failure.named("SQLITE_ERROR", text);
         };
+    }
+
+    private static String describe(IOException error) {
+        return error instanceof InterruptedIOException ? error.getMessage() : error.toString();
     }
 
     private Failure lose(String why) {
@@ -274,45 +330,33 @@ final class Cluster {
     }
 
     private CompletableFuture<Integer> probe(String address, String target) {
-        CompletableFuture<HttpResponse<Void>> response;
-        try {
-            response = client.sendAsync(request(address, target).build(), HttpResponse.BodyHandlers.discarding());
-        } catch (UnknownHostException e) {
-            return CompletableFuture.completedFuture(NO_RESPONSE);
-        }
-        return response.handle((head, error) -> error == null ? statusOf(head) : REFUSED)
-                .completeOnTimeout(NO_RESPONSE, PROBE_MILLIS, TimeUnit.MILLISECONDS)
-                .whenComplete((status, error) -> response.cancel(true));
-    }
-
-    private static int statusOf(HttpResponse<Void> probe) {
-        boolean hasError = probe.headers().firstValue("X-Rqlite-Effect").isPresent();
-        return probe.statusCode() == 200 && hasError ? 503 : probe.statusCode();
-    }
-
-    private HttpRequest.Builder request(String address, String target) throws UnknownHostException {
-        String scheme = settings.tls == null ? "http://" : "https://";
-        URI uri = URI.create(scheme + address + target);
-        HttpRequest.Builder request =
-                HttpRequest.newBuilder(uri.getHost() != null ? uri : URI.create(scheme + resolve(address) + target));
-        return settings.authorization.isEmpty() ? request : request.header("Authorization", settings.authorization);
-    }
-
-    /** The HTTP client rejects names with underscores, which containers often have. */
-    private static String resolve(String address) throws UnknownHostException {
-        int colon = address.lastIndexOf(':');
-        String ip = InetAddress.getByName(address.substring(0, colon)).getHostAddress();
-        return (ip.contains(":") ? "[" + ip + "]" : ip) + address.substring(colon);
-    }
-
-    private static Throwable causeOf(Throwable error, Class<?>... kinds) {
-        for (Throwable cause = error; cause != null; cause = cause.getCause()) {
-            for (Class<?> kind : kinds) {
-                if (kind.isInstance(cause)) {
-                    return cause;
-                }
+        CompletableFuture<Integer> status = new CompletableFuture<>();
+        Link.Watch watch = silentMillis -> {
+            if (status.isDone()) {
+                throw new InterruptedIOException();
             }
+        };
+        Links.BACKGROUND.execute(() -> {
+            try {
+                Link own = links.take(address, watch);
+                try (Response response = exchange(own, head("GET", address, target, ""), new byte[0], watch)) {
+                    if (response.keepsAlive) {
+                        links.put(own);
+                    }
+                    status.complete(response.status == 200 && response.reportsEffect ? 503 : response.status);
+                }
+            } catch (IOException e) {
+                status.complete(REFUSED);
+            }
+        });
+        return status.completeOnTimeout(NO_RESPONSE, PROBE_MILLIS, TimeUnit.MILLISECONDS);
+    }
+
+    private static Throwable causeOf(Throwable error, Class<?> kind) {
+        Throwable cause = error;
+        while (cause != null && !kind.isInstance(cause)) {
+            cause = cause.getCause();
         }
-        return null;
+        return cause;
     }
 }

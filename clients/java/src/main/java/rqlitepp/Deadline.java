@@ -9,8 +9,10 @@ import java.util.concurrent.TimeoutException;
 
 /** Limits the total time of one operation, and the time since its first failure. Any thread may cancel it. */
 final class Deadline {
+    /** A waiting thread notices a cancellation within this time. */
+    static final long SLICE_MILLIS = 50;
+
     private static final long PAUSE_MILLIS_MAX = 250;
-    private static final long SLICE_MILLIS = 50;
 
     /** By a status that did not say whether the request had run. */
     int rejections;
@@ -65,16 +67,21 @@ final class Deadline {
     /** Returns whether the future is done. It also returns when the operation is interrupted. */
     boolean await(Future<?> future, long millis) {
         for (long left = millis; left > 0 && !isInterrupted(); left -= SLICE_MILLIS) {
-            try {
-                future.get(Math.min(left, SLICE_MILLIS), TimeUnit.MILLISECONDS);
+            if (awaitSlice(future, Math.min(left, SLICE_MILLIS))) {
                 return true;
-            } catch (InterruptedException e) {
-                Thread.currentThread().interrupt();
-            } catch (ExecutionException | TimeoutException e) {
-                if (future.isDone()) {
-                    return true;
-                }
             }
+        }
+        return future.isDone();
+    }
+
+    /** Returns whether the future is done. The thread keeps its interrupt status. */
+    static boolean awaitSlice(Future<?> future, long millis) {
+        try {
+            future.get(millis, TimeUnit.MILLISECONDS);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        } catch (ExecutionException | TimeoutException ignored) {
+            // The result says which of the two it was.
         }
         return future.isDone();
     }

@@ -1,10 +1,15 @@
 package rqlitepp;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import com.google.gson.JsonObject;
 import com.google.gson.JsonParser;
 import com.google.gson.stream.JsonReader;
 import com.google.gson.stream.JsonToken;
 import java.io.IOException;
+import java.io.InputStreamReader;
+import java.io.Reader;
+import java.io.StringReader;
 import java.io.UncheckedIOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -21,11 +26,13 @@ record Reply(List<Result> results, String token, String state, String cause, boo
     static final Reply NONE = new Reply(List.of(), "", "none", "", false, 0, 0, "", "");
 
     /** Throws UncheckedIOException if a {@link Spool} fails. Only replies with digests can be compared. */
-    static Reply parse(ResponseBody body, long requestNumber, boolean withDigests) throws Failure {
+    static Reply parse(Spool body, long requestNumber, boolean withDigests) throws Failure {
         List<Result> results = new ArrayList<>();
         Reply reply = null;
         try {
-            JsonObject json = readMembers(new JsonReader(body.reader()), results);
+            Reader reader = body.size() <= 8192 ? new StringReader(new String(body.read(0, (int) body.size()), UTF_8))
+                    : new InputStreamReader(body.stream(), UTF_8);
+            JsonObject json = readMembers(new JsonReader(reader), results);
             // Release 4 does not echo it.
             if (json.has("request_number") && json.get("request_number").getAsLong() != requestNumber) {
                 throw Failure.lost("the response belongs to another request");
@@ -78,6 +85,11 @@ record Reply(List<Result> results, String token, String state, String cause, boo
             throw new IOException("malformed response");
         }
         return others;
+    }
+
+    /** Whether the leader now holds a transaction of the session. */
+    boolean isOnLeader() {
+        return state.equals("open") && tokenAfter.isEmpty();
     }
 
     Result last() {

@@ -53,7 +53,7 @@ final class Rows implements AutoCloseable {
         if (tailBytes >= PAGE_BYTES) {
             byte[] page = encodeTail();
             pages.put(size - tail.size(), new Page(spool.size(), page.length));
-            spool.append(page);
+            spool.append(page, 0, page.length);
             tail.clear();
             tailBytes = 0;
         }

@@ -124,12 +124,16 @@ final class Session {
     private Reply request(Deadline deadline, String body, String session, String query, String key) throws Failure {
         String target = settings.prefix + "/db/session?exact&raft_index&timeout=24h&level=" + settings.level + query
                 + "&request_number=" + ++requestNumber + (session.isEmpty() ? "" : "&session=" + session);
-        Reply reply;
-        try (ResponseBody response = cluster.send(deadline, target, body, key)) {
+        Reply reply = null;
+        try (Spool response = cluster.send(deadline, target, body, key)) {
             reply = Reply.parse(response, requestNumber, transaction != null && transaction.canRecord(response.size()));
         } catch (UncheckedIOException | OutOfMemoryError e) {
             deadline.responseWasDropped = true;
             throw Failure.outOfSpace(e);
+        } finally {
+            if (reply == null ? transaction == null : !reply.isOnLeader()) {
+                cluster.release();
+            }
         }
         term = reply.term();
         cluster.observe(term);

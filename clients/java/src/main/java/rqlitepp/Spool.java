@@ -16,8 +16,10 @@ import java.util.Arrays;
  * unlinked immediately, so a crash leaves nothing behind.
  */
 final class Spool implements AutoCloseable {
+    /** It has a thread, so the driver has only this one. */
+    static final Cleaner CLEANER = Cleaner.create();
+
     private static final int MEMORY_BYTES_MAX = 1 << 20;
-    private static final Cleaner CLEANER = Cleaner.create();
 
     /** The bytes after those of the file. */
     private byte[] memory = {};
@@ -32,11 +34,18 @@ final class Spool implements AutoCloseable {
         return size;
     }
 
-    synchronized void append(byte[] bytes) {
+    /** Avoids copying while an empty spool grows to that size. */
+    synchronized void reserve(long bytes) {
+        if (size == 0 && bytes <= MEMORY_BYTES_MAX) {
+            memory = new byte[(int) bytes];
+        }
+    }
+
+    synchronized void append(byte[] bytes, int offset, int length) {
         checkOpen();
-        if (size + bytes.length > MEMORY_BYTES_MAX && !fileHasFailed) {
+        if (size + length > MEMORY_BYTES_MAX && !fileHasFailed) {
             try {
-                appendToFile(bytes);
+                appendToFile(bytes, offset, length);
                 return;
             } catch (IOException e) {
                 fileHasFailed = true;
@@ -44,20 +53,20 @@ final class Spool implements AutoCloseable {
             }
         }
         long used = size - fileBytes;
-        if (used + bytes.length > memory.length) {
-            memory = Arrays.copyOf(memory, (int) Math.min(used + Math.max(used, bytes.length), Integer.MAX_VALUE));
+        if (used + length > memory.length) {
+            memory = Arrays.copyOf(memory, (int) Math.min(used + Math.max(used, length), Integer.MAX_VALUE));
         }
-        System.arraycopy(bytes, 0, memory, (int) used, bytes.length);
-        size += bytes.length;
+        System.arraycopy(bytes, offset, memory, (int) used, length);
+        size += length;
     }
 
-    private void appendToFile(byte[] bytes) throws IOException {
+    private void appendToFile(byte[] bytes, int offset, int length) throws IOException {
         if (file == null) {
             moveToFile();
         }
         file.seek(size);
-        file.write(bytes);
-        size += bytes.length;
+        file.write(bytes, offset, length);
+        size += length;
         fileBytes = size;
     }
 

@@ -1,0 +1,208 @@
+package rqlitepp;
+
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.EOFException;
+import java.io.IOException;
+import java.net.ProtocolException;
+import java.nio.ByteBuffer;
+import java.util.Locale;
+
+/** A complete HTTP/1.1 response (RFC 9112) to a GET or a POST, from a node or a reverse proxy. */
+final class Response implements AutoCloseable {
+    /** Of all header lines together, and of the lines around one chunk. */
+    private static final int LINE_BYTES_MAX = 384 << 10;
+    private static final int PREFIX_BYTES = 8192;
+
+    final Spool body = new Spool();
+    int status;
+    /** Whether the connection can take another request. */
+    boolean keepsAlive;
+    /** Of X-Rqlite-Cause; may be empty. */
+    String cause = "";
+    /** Whether it has X-Rqlite-Effect, as every error of a node does. */
+    boolean reportsEffect;
+    boolean hadNoEffect;
+    /** Whether it has Retry-After or X-Rqlite-Overloaded. */
+    boolean asksToWait;
+
+    private final Source source;
+    /** Negative: it has none. */
+    private long contentLength = -1;
+    private boolean isChunked;
+    private int lineBytes;
+
+    interface Source {
+        /** As {@link Link#read}. */
+        ByteBuffer read() throws IOException;
+    }
+
+    private Response(Source source) {
+        this.source = source;
+    }
+
+    /** Consumes exactly one final response. Throws if it is incomplete or malformed. */
+    static Response read(Source source) throws IOException {
+        Response response = new Response(source);
+        boolean isComplete = false;
+        try {
+            do {
+                response.readHead();
+            } while (response.status < 200);
+            response.readBody();
+            isComplete = true;
+            return response;
+        } finally {
+            if (!isComplete) {
+                response.close();
+            }
+        }
+    }
+
+    /** The first few kilobytes of the body. */
+    String prefix() {
+        return new String(body.read(0, (int) Math.min(body.size(), PREFIX_BYTES)), UTF_8);
+    }
+
+    private void readHead() throws IOException {
+        String first = readLine();
+        if (first.length() < 12 || !first.startsWith("HTTP/1.") || first.charAt(8) != ' '
+                || first.length() > 12 && first.charAt(12) != ' ') {
+            throw new ProtocolException("the response is not HTTP/1.1; check the port, and whether it needs TLS");
+        }
+        status = (int) number(first.substring(9, 12), 10);
+        keepsAlive = first.charAt(7) != '0';
+        for (String line = readLine(); !line.isEmpty(); line = readLine()) {
+            int colon = line.indexOf(':');
+            if (colon > 0 && status >= 200) {
+                takeHeader(line.substring(0, colon).toLowerCase(Locale.ROOT), line.substring(colon + 1).trim());
+            }
+        }
+    }
+
+    private void takeHeader(String name, String value) throws IOException {
+        switch (name) {
+            case "content-length" -> {
+                long length = number(value, 10);
+                if (contentLength >= 0 && contentLength != length) {
+                    throw new ProtocolException("the response has two different lengths");
+                }
+                contentLength = length;
+            }
+            case "transfer-encoding" -> {
+                if (!value.equalsIgnoreCase("chunked")) {
+                    throw new ProtocolException("the response has a transfer coding other than chunked");
+                }
+                isChunked = true;
+            }
+            case "connection" -> keepsAlive &= !value.toLowerCase(Locale.ROOT).contains("close");
+            case "x-rqlite-cause" -> cause = value;
+            case "x-rqlite-effect" -> {
+                reportsEffect = true;
+                hadNoEffect |= value.equals("none");
+            }
+            case "x-rqlite-overloaded" -> asksToWait |= value.equals("true");
+            case "retry-after" -> asksToWait = true;
+            default -> { }
+        }
+    }
+
+    private void readBody() throws IOException {
+        if (status == 204 || status == 304) {
+            return;
+        }
+        if (isChunked) {
+            keepsAlive &= contentLength < 0;
+            readChunks();
+        } else if (contentLength >= 0) {
+            body.reserve(contentLength);
+            copy(contentLength);
+        } else {
+            keepsAlive = false;
+            for (ByteBuffer bytes = source.read(); bytes.hasRemaining(); bytes = source.read()) {
+                copy(bytes.remaining());
+            }
+        }
+    }
+
+    private void readChunks() throws IOException {
+        for (long size = readChunkSize(); size > 0; size = readChunkSize()) {
+            copy(size);
+            if (!readLine().isEmpty()) {
+                throw new ProtocolException("a chunk of the response is longer than its size");
+            }
+        }
+        String trailer;
+        do {
+            trailer = readLine();
+        } while (!trailer.isEmpty());
+    }
+
+    private long readChunkSize() throws IOException {
+        lineBytes = 0;
+        String line = readLine();
+        int extension = line.indexOf(';');
+        return number((extension < 0 ? line : line.substring(0, extension)).trim(), 16);
+    }
+
+    private void copy(long count) throws IOException {
+        for (long left = count; left > 0;) {
+            ByteBuffer bytes = next();
+            int length = (int) Math.min(left, bytes.remaining());
+            body.append(bytes.array(), bytes.position(), length);
+            bytes.position(bytes.position() + length);
+            left -= length;
+        }
+    }
+
+    /** Without its CRLF or LF. */
+    private String readLine() throws IOException {
+        StringBuilder earlierParts = null;
+        while (true) {
+            ByteBuffer bytes = next();
+            byte[] array = bytes.array();
+            int begin = bytes.position();
+            int end = begin;
+            while (end < bytes.limit() && array[end] != '\n') {
+                end++;
+            }
+            boolean isComplete = end < bytes.limit();
+            bytes.position(isComplete ? end + 1 : end);
+            lineBytes += bytes.position() - begin;
+            if (lineBytes > LINE_BYTES_MAX) {
+                throw new ProtocolException("the headers of the response exceed " + LINE_BYTES_MAX + " bytes");
+            }
+            String part = new String(array, begin, end - begin, ISO_8859_1);
+            if (isComplete) {
+                String line = earlierParts == null ? part : earlierParts.append(part).toString();
+                return line.endsWith("\r") ? line.substring(0, line.length() - 1) : line;
+            }
+            earlierParts = earlierParts == null ? new StringBuilder(part) : earlierParts.append(part);
+        }
+    }
+
+    private ByteBuffer next() throws IOException {
+        ByteBuffer bytes = source.read();
+        if (!bytes.hasRemaining()) {
+            throw new EOFException("the connection was closed before the end of the response");
+        }
+        return bytes;
+    }
+
+    private static long number(String digits, int radix) throws IOException {
+        try {
+            if (!digits.startsWith("+") && !digits.startsWith("-")) {
+                return Long.parseLong(digits, radix);
+            }
+        } catch (NumberFormatException ignored) {
+            // It gets the same error as a sign.
+        }
+        throw new ProtocolException("the response has an invalid status or length");
+    }
+
+    @Override
+    public void close() {
+        body.close();
+    }
+}
