@@ -9,7 +9,7 @@ TOP = Path(servers.TOP)
 FOLDER = TOP / "build/bench/java"
 # By default, code that runs once per transaction is fully compiled only after 15,000 of them.
 JAVA = ["java", "-XX:CompileThresholdScaling=0.1"]
-GSON = "/usr/share/java/gson.jar"
+GSON = "/usr/share/java/gson.jar"  # for the driver of an earlier release
 PGJDBC_VERSION = "42.7.15"
 
 

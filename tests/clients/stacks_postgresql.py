@@ -39,7 +39,7 @@ def install_jdbc(folder: str) -> Installed:
         maven = [tool("mvn"), "-q", "-B", f"-Dmaven.repo.local={folder}/repository"]
         call("mvn", [*maven, "dependency:build-classpath", "-Dmdep.outputFile=path"], folder)
     build([f"{DRIVERS}/java/build", "driver.jar"], folder)
-    path = Path(folder, "path").read_text() + ":driver.jar:/usr/share/java/gson.jar:classes"
+    path = Path(folder, "path").read_text() + ":driver.jar:classes"
     build(["javac", "-encoding", "UTF-8", "-cp", path, "-d", "classes", "Shop.java"], folder)
     versions = " ".join(re.findall(r"/((?:hibernate-core|postgresql)-[\d.]+\d)", path))
     return ["java", "-XX:TieredStopAtLevel=1", "-cp", path, "Shop"], versions

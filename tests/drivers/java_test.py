@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""The JDBC driver with a small heap, no disk, no quorum, and unusual host names."""
+"""The JDBC driver with a small heap, no disk, no quorum, unusual host names, and malformed responses."""
 
 import functools
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -68,6 +69,30 @@ def test_host_names() -> None:
         certificate, key = authority.issue("node")
         node.start(extra=["-http-cert", certificate, "-http-key", key])
         run("connect", f"jdbc:rqlites://other:{node.http}?ca={authority.ca}", jvm=jvm, error="use a host name that")
+
+
+def test_tls_versions_and_client_certificates() -> None:
+    with Cluster(1) as cluster:
+        node, authority = cluster.start().leader(), Authority(cluster.base, "ca")
+        node.stop()
+        server, client = authority.issue("node"), authority.issue("client")
+        flags = ["-http-cert", server[0], "-http-key", server[1], "-http-ca-cert", authority.ca, "-http-verify-client"]
+        node.start(extra=flags)
+        url = f"jdbc:rqlites://localhost:{node.http}?ca={authority.ca}"
+        for version in ("TLSv1.2", "TLSv1.3"):
+            jvm = (f"-Djdk.tls.client.protocols={version}",)
+            run("connect", f"{url}&cert={client[0]}&key={client[1]}", jvm=jvm)
+            run("connect", url + "&failover_timeout=0", jvm=jvm, error="[SQLITE_CANTOPEN]")
+
+
+def test_sockets() -> None:
+    java, *rest = program("SocketsTest")
+    subprocess.run([java, "-ea", *rest], timeout=300, check=True)
+
+
+def test_parsers_with_random_input() -> None:
+    java, *rest = program("rqlitepp/ParsersTest")
+    subprocess.run([java, "-ea", *rest, os.environ.get("RQ_COMMIT_SEED", "1")], timeout=300, check=True)
 
 
 if __name__ == "__main__":

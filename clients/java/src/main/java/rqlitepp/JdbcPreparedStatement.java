@@ -1,7 +1,5 @@
 package rqlitepp;
 
-import com.google.gson.JsonArray;
-import com.google.gson.JsonElement;
 import java.sql.ResultSet;
 import java.sql.ResultSetMetaData;
 import java.sql.SQLException;
@@ -11,12 +9,13 @@ import java.util.List;
 /** The server compiles the statement when it is executed, so that is also when a syntax error is reported. */
 final class JdbcPreparedStatement extends JdbcStatement implements ParameterSetters {
     private final List<Call> unbound;
-    private final JsonElement[] parameters;
+    /** As JSON; null: it has no value. */
+    private final String[] parameters;
 
     JdbcPreparedStatement(JdbcConnection connection, String sql, String[] keyColumns) throws SQLException {
         super(connection);
         unbound = Call.of(sql, keyColumns);
-        parameters = new JsonElement[unbound.stream().mapToInt(call -> call.sql().parameterCount()).sum()];
+        parameters = new String[unbound.stream().mapToInt(call -> call.sql().parameterCount()).sum()];
     }
 
     @Override
@@ -34,14 +33,14 @@ final class JdbcPreparedStatement extends JdbcStatement implements ParameterSett
         Call[] calls = new Call[unbound.size()];
         for (int i = 0, next = 0; i < calls.length; i++) {
             Call call = unbound.get(i);
-            JsonArray element = call.element().deepCopy();
+            StringBuilder values = new StringBuilder();
             for (int end = next + call.sql().parameterCount(); next < end; next++) {
                 if (parameters[next] == null) {
                     throw new SQLException("parameter " + (next + 1) + " has no value", "07001");
                 }
-                element.add(parameters[next]);
+                values.append(',').append(parameters[next]);
             }
-            calls[i] = new Call(call.sql(), element, call.keyCount());
+            calls[i] = new Call(call.sql(), call.text(), values.toString(), call.keyCount());
         }
         return List.of(calls);
     }

@@ -1,6 +1,5 @@
 package rqlitepp;
 
-import com.google.gson.JsonArray;
 import java.io.UncheckedIOException;
 import java.sql.BatchUpdateException;
 import java.sql.Connection;
@@ -34,8 +33,13 @@ class JdbcStatement extends StatementDefaults {
     private boolean closed;
     private volatile Deadline running;
 
-    /** A statement with its parameters. The driver has added `keyCount` columns to its RETURNING clause. */
-    record Call(Sql sql, JsonArray element, int keyCount) {
+    /**
+     * A statement with its parameters.
+     *
+     * @param text as a JSON string; the driver has added `keyCount` columns to its RETURNING clause
+     * @param parameters as JSON, each after a comma
+     */
+    record Call(Sql sql, String text, String parameters, int keyCount) {
         boolean returnsKeys() {
             return keyCount > 0;
         }
@@ -45,10 +49,9 @@ class JdbcStatement extends StatementDefaults {
             List<Call> calls = new ArrayList<>();
             for (Sql sql : Sql.split(Values.checkedText(script))) {
                 boolean returnsKeys = keyColumns != null && keyColumns.length > 0 && sql.changesRows();
-                JsonArray element = new JsonArray();
-                element.add(!returnsKeys ? sql.text() : sql.text() + (sql.hasReturning() ? ", " : " RETURNING ")
-                        + Arrays.stream(keyColumns).map(Call::column).collect(Collectors.joining(", ")));
-                calls.add(new Call(sql, element, returnsKeys ? keyColumns.length : 0));
+                String text = !returnsKeys ? sql.text() : sql.text() + (sql.hasReturning() ? ", " : " RETURNING ")
+                        + Arrays.stream(keyColumns).map(Call::column).collect(Collectors.joining(", "));
+                calls.add(new Call(sql, Values.quote(text), "", returnsKeys ? keyColumns.length : 0));
             }
             return calls;
         }
@@ -102,7 +105,7 @@ class JdbcStatement extends StatementDefaults {
     private void send(List<Call> calls, boolean mayBegin) throws SQLException {
         for (int begin = 0, end = 0; begin < calls.size(); begin = end) {
             Call first = calls.get(begin);
-            if (first.element().size() - 1 != first.sql().parameterCount()) {
+            if (first.parameters().isEmpty() && first.sql().parameterCount() > 0) {
                 throw new SQLException("a statement with parameters needs prepareStatement()", "07001");
             }
             int together = connection.isTransactional(first.sql()) ? ELEMENTS_PER_REQUEST : ELEMENTS_IN_AUTOCOMMIT;
@@ -110,7 +113,7 @@ class JdbcStatement extends StatementDefaults {
             List<String> elements = new ArrayList<>();
             for (long size = 0; end < calls.size() && end - begin < most && size < CHARACTERS_PER_REQUEST
                     && calls.get(end).sql() == first.sql(); end++) {
-                elements.add(calls.get(end).element().toString());
+                elements.add("[" + calls.get(end).text() + calls.get(end).parameters() + "]");
                 size += elements.get(end - begin).length();
             }
             sendTogether(first, elements, mayBegin);

@@ -1,16 +1,6 @@
 package rqlitepp;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
-import com.google.gson.JsonObject;
-import com.google.gson.JsonParser;
-import com.google.gson.stream.JsonReader;
-import com.google.gson.stream.JsonToken;
 import java.io.IOException;
-import java.io.InputStreamReader;
-import java.io.Reader;
-import java.io.StringReader;
-import java.io.UncheckedIOException;
 import java.util.ArrayList;
 import java.util.List;
 
@@ -30,24 +20,13 @@ record Reply(List<Result> results, String token, String state, String cause, boo
         List<Result> results = new ArrayList<>();
         Reply reply = null;
         try {
-            Reader reader = body.size() <= 8192 ? new StringReader(new String(body.read(0, (int) body.size()), UTF_8))
-                    : new InputStreamReader(body.stream(), UTF_8);
-            JsonObject json = readMembers(new JsonReader(reader), results);
-            // Release 4 does not echo it.
-            if (json.has("request_number") && json.get("request_number").getAsLong() != requestNumber) {
-                throw Failure.lost("the response belongs to another request");
-            }
+            Reply found = read(new JsonInput(body), results, body.size(), requestNumber);
             if (withDigests) {
                 results.forEach(result -> result.digest = result.rows.digest());
             }
-            reply = new Reply(results, json.get("session").getAsString(), json.get("transaction").getAsString(),
-                    textOf(json, "cause"), json.has("raft_index"), body.size(),
-                    json.has("term") ? json.get("term").getAsLong() : 0,
-                    textOf(json, "session_after"), textOf(json, "replay_context"));
+            reply = found;
             return reply;
-        } catch (UncheckedIOException e) {
-            throw e;
-        } catch (IOException | RuntimeException e) {
+        } catch (IOException e) {
             throw Failure.lost("the response is not from rqlite++");
         } finally {
             if (reply == null) {
@@ -56,35 +35,65 @@ record Reply(List<Result> results, String token, String state, String cause, boo
         }
     }
 
-    private static String textOf(JsonObject json, String name) {
-        return json.has(name) ? json.get(name).getAsString() : "";
-    }
-
-    /** Merges the arrays "results" and "statements" into the list, and returns the other members. */
-    private static JsonObject readMembers(JsonReader json, List<Result> results) throws IOException {
-        Result.ElementReader merge = index -> {
-            if (index == results.size()) {
-                results.add(new Result());
-            }
-            results.get(index).read(json);
-        };
-        JsonObject others = new JsonObject();
+    private static Reply read(JsonInput json, List<Result> results, long size, long requestNumber)
+            throws IOException, Failure {
         int resultCount = 0;
         int statementCount = -1;
-        json.beginObject();
-        while (json.hasNext()) {
-            String name = json.nextName();
+        String token = null;
+        String state = null;
+        String cause = "";
+        String tokenAfter = "";
+        String replayContext = "";
+        boolean wasLogged = false;
+        long term = 0;
+        long echoedNumber = requestNumber; // Release 4 does not echo it
+        for (boolean more = json.beginObject(); more; more = json.nextMember()) {
+            String name = json.name();
+            wasLogged |= name.equals("raft_index");
             switch (name) {
-                case "results" -> resultCount = Result.readArray(json, merge);
-                case "statements" -> statementCount = Result.readArray(json, merge);
-                default -> others.add(name, JsonParser.parseReader(json));
+                case "results" -> resultCount = merge(json, results);
+                case "statements" -> statementCount = merge(json, results);
+                case "session" -> token = readParameter(json);
+                case "session_after" -> tokenAfter = readParameter(json);
+                case "replay_context" -> replayContext = readParameter(json);
+                case "transaction" -> state = json.string();
+                case "cause" -> cause = json.string();
+                case "term" -> term = json.integer();
+                case "request_number" -> echoedNumber = json.integer();
+                default -> json.skipValue();
             }
         }
-        json.endObject();
-        if (resultCount != statementCount || json.peek() != JsonToken.END_DOCUMENT) {
+        json.end();
+        if (resultCount != statementCount || token == null || state == null) {
             throw new IOException("malformed response");
         }
-        return others;
+        if (echoedNumber != requestNumber) {
+            throw Failure.lost("the response belongs to another request");
+        }
+        return new Reply(results, token, state, cause, wasLogged, size, term, tokenAfter, replayContext);
+    }
+
+    /** The arrays "results" and "statements" describe the same statements. Returns the number of elements. */
+    private static int merge(JsonInput json, List<Result> results) throws IOException {
+        int count = 0;
+        for (boolean more = json.beginArray(); more; more = json.nextElement()) {
+            if (count == results.size()) {
+                results.add(new Result());
+            }
+            results.get(count++).read(json);
+        }
+        return count;
+    }
+
+    /** A later request has it in its first line, without encoding. */
+    private static String readParameter(JsonInput json) throws IOException {
+        String text = json.string();
+        for (int i = 0; i < text.length(); i++) {
+            if (text.charAt(i) <= ' ' || text.charAt(i) > '~') {
+                throw new IOException("malformed token");
+            }
+        }
+        return text;
     }
 
     /** Whether the leader now holds a transaction of the session. */

@@ -1,7 +1,5 @@
 package rqlitepp;
 
-import com.google.gson.stream.JsonReader;
-import com.google.gson.stream.JsonToken;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -30,28 +28,42 @@ final class Result {
     private boolean insertIdWasRead;
 
     /** Adds an element of "results" or of "statements". */
-    void read(JsonReader json) throws IOException {
-        json.beginObject();
-        while (json.hasNext()) {
-            switch (json.nextName()) {
-                case "columns" -> readArray(json, index -> columns.add(json.nextString()));
-                case "types" -> readArray(json, index -> types.add(json.nextString()));
-                case "values" -> readArray(json, index -> readRow(json));
-                case "rows_affected" -> affected += json.nextLong();
-                case "last_insert_id" -> insertId = json.nextLong();
-                case "code" -> code = json.nextString();
-                case "error" -> error = json.nextString();
-                case "effect" -> hadNoEffect |= json.nextString().equals("none");
+    void read(JsonInput json) throws IOException {
+        for (boolean more = json.beginObject(); more; more = json.nextMember()) {
+            switch (json.name()) {
+                case "columns" -> readStrings(json, columns);
+                case "types" -> readStrings(json, types);
+                case "values" -> readRows(json);
+                case "rows_affected" -> affected += json.integer();
+                case "last_insert_id" -> insertId = json.integer();
+                case "code" -> code = json.string();
+                case "error" -> error = json.string();
+                case "effect" -> hadNoEffect |= json.string().equals("none");
                 default -> json.skipValue();
             }
         }
-        json.endObject();
     }
 
-    private void readRow(JsonReader json) throws IOException {
-        List<Object> row = new ArrayList<>(columns.size());
-        readArray(json, index -> row.add(Values.read(json)));
-        rows.add(row.toArray());
+    private static void readStrings(JsonInput json, List<String> strings) throws IOException {
+        for (boolean more = json.beginArray(); more; more = json.nextElement()) {
+            strings.add(json.string());
+        }
+    }
+
+    private void readRows(JsonInput json) throws IOException {
+        for (boolean more = json.beginArray(); more; more = json.nextElement()) {
+            rows.add(readRow(json, columns.size()));
+        }
+    }
+
+    private static Object[] readRow(JsonInput json, int expectedSize) throws IOException {
+        Object[] row = new Object[expectedSize];
+        int size = 0;
+        for (boolean more = json.beginArray(); more; more = json.nextElement()) {
+            row = size < row.length ? row : Arrays.copyOf(row, 2 * size + 1);
+            row[size++] = json.cell();
+        }
+        return size == row.length ? row : Arrays.copyOf(row, size);
     }
 
     /** Passes the rows to the caller, so that the history of a transaction does not keep them in memory. */
@@ -78,24 +90,5 @@ final class Result {
                 && (!insertIdWasRead || insertId == replayed.insertId);
         insertId = same ? replayed.insertId : insertId;
         return same;
-    }
-
-    interface ElementReader {
-        void read(int index) throws IOException;
-    }
-
-    /** Returns the number of elements. Null counts as an empty array. */
-    static int readArray(JsonReader json, ElementReader element) throws IOException {
-        if (json.peek() == JsonToken.NULL) {
-            json.nextNull();
-            return 0;
-        }
-        int count = 0;
-        json.beginArray();
-        while (json.hasNext()) {
-            element.read(count++);
-        }
-        json.endArray();
-        return count;
     }
 }

@@ -2,7 +2,6 @@ package rqlitepp;
 
 import java.io.File;
 import java.io.IOException;
-import java.io.InputStream;
 import java.io.RandomAccessFile;
 import java.io.UncheckedIOException;
 import java.lang.ref.Cleaner;
@@ -90,40 +89,30 @@ final class Spool implements AutoCloseable {
         memory = new byte[0];
     }
 
-    synchronized byte[] read(long position, int length) {
+    /** The spool's own array, which begins with all its bytes. Null: some are in the file. */
+    synchronized byte[] inMemory() {
         checkOpen();
+        return fileBytes == 0 ? memory : null;
+    }
+
+    byte[] read(long position, int length) {
         byte[] bytes = new byte[length];
+        read(position, bytes, 0, length);
+        return bytes;
+    }
+
+    synchronized void read(long position, byte[] target, int offset, int length) {
+        checkOpen();
         int inFile = (int) Math.max(0, Math.min(length, fileBytes - position));
         if (inFile > 0) {
             try {
                 file.seek(position);
-                file.readFully(bytes, 0, inFile);
+                file.readFully(target, offset, inFile);
             } catch (IOException e) {
                 throw new UncheckedIOException(e);
             }
         }
-        System.arraycopy(memory, (int) Math.max(0, position - fileBytes), bytes, inFile, length - inFile);
-        return bytes;
-    }
-
-    /** An unbuffered stream of all bytes. */
-    InputStream stream() {
-        return new InputStream() {
-            private long position;
-
-            @Override
-            public int read() {
-                return position == size() ? -1 : Spool.this.read(position++, 1)[0] & 0xff;
-            }
-
-            @Override
-            public int read(byte[] target, int offset, int length) {
-                int count = (int) Math.min(length, size() - position);
-                System.arraycopy(Spool.this.read(position, count), 0, target, offset, count);
-                position += count;
-                return count == 0 && length > 0 ? -1 : count;
-            }
-        };
+        System.arraycopy(memory, (int) Math.max(0, position - fileBytes), target, offset + inFile, length - inFile);
     }
 
     private void checkOpen() {

@@ -2,12 +2,6 @@ package rqlitepp;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.google.gson.JsonArray;
-import com.google.gson.JsonElement;
-import com.google.gson.JsonNull;
-import com.google.gson.JsonPrimitive;
-import com.google.gson.stream.JsonReader;
-import java.io.IOException;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.sql.Blob;
@@ -26,6 +20,7 @@ import java.time.temporal.Temporal;
 import java.util.Base64;
 import java.util.Calendar;
 import java.util.Date;
+import java.util.HexFormat;
 import java.util.Locale;
 import java.util.UUID;
 
@@ -36,18 +31,20 @@ final class Values {
     private Values() {
     }
 
-    static JsonElement toJson(Object value) throws SQLException {
+    static String toJson(Object value) throws SQLException {
         if (value == null) {
-            return JsonNull.INSTANCE;
+            return "null";
+        } else if (value instanceof String text) {
+            return textToJson(text);
         } else if (value instanceof Long || value instanceof Integer || value instanceof Short
                 || value instanceof Byte) {
-            return new JsonPrimitive((Number) value);
+            return value.toString();
         } else if (value instanceof Boolean flag) {
-            return new JsonPrimitive(flag ? 1 : 0);
+            return flag ? "1" : "0";
         } else if (value instanceof Double || value instanceof Float) {
             double real = ((Number) value).doubleValue();
-            return Double.isFinite(real) ? new JsonPrimitive(real)
-                    : Double.isNaN(real) ? JsonNull.INSTANCE : typed("real", Double.toString(real));
+            return Double.isFinite(real) ? Double.toString(real)
+                    : Double.isNaN(real) ? "null" : typed("real", Double.toString(real));
         } else if (value instanceof byte[] bytes) {
             return typed("blob", Base64.getEncoder().encodeToString(bytes));
         } else if (value instanceof Blob blob) {
@@ -59,52 +56,51 @@ final class Values {
         } else if (value instanceof Calendar calendar) {
             return toJson(calendar.getTime());
         } else if (value instanceof Date date) {
-            return new JsonPrimitive(date.getTime());
+            return Long.toString(date.getTime());
         } else if (value instanceof CharSequence || value instanceof Character || value instanceof BigDecimal
                 || value instanceof BigInteger || value instanceof Temporal || value instanceof UUID) {
-            String text = checkedText(value.toString());
-            return text.contains("'") ? typed("text", text) : new JsonPrimitive(text); // or x'41' would be a BLOB
+            return textToJson(value.toString());
         }
         throw Failure.unsupported("a parameter of " + value.getClass());
     }
 
+    private static String textToJson(String text) throws SQLException {
+        return checkedText(text).contains("'") ? typed("text", text) : quote(text); // or x'41' would be a BLOB
+    }
+
     /** UTF-8 would silently replace half of a surrogate pair. */
     static String checkedText(String text) throws SQLException {
-        if (text.codePoints().anyMatch(point -> Character.getType(point) == Character.SURROGATE)) {
-            throw new SQLDataException("the text has an unpaired surrogate", "22021");
+        for (int i = 0; i < text.length(); i++) {
+            if (Character.isSurrogate(text.charAt(i)) && !Character.isSupplementaryCodePoint(text.codePointAt(i++))) {
+                throw new SQLDataException("the text has an unpaired surrogate", "22021");
+            }
         }
         return text;
     }
 
-    private static JsonArray typed(String type, String text) {
-        JsonArray array = new JsonArray();
-        array.add(type);
-        array.add(text);
-        return array;
+    private static String typed(String type, String text) {
+        return "[\"" + type + "\"," + quote(text) + "]";
     }
 
-    static Object read(JsonReader json) throws IOException {
-        switch (json.peek()) {
-            case NULL:
-                json.nextNull();
-                return null;
-            case STRING:
-                return json.nextString();
-            case BEGIN_OBJECT:
-                json.beginObject();
-                if (!json.nextName().equals("blob")) {
-                    throw new IOException("unknown type of value");
+    /** As a JSON string. */
+    static String quote(String text) {
+        StringBuilder escaped = null;
+        int copied = 0;
+        for (int i = 0; i < text.length(); i++) {
+            char letter = text.charAt(i);
+            if (letter < ' ' || letter == '"' || letter == '\\') {
+                escaped = escaped == null ? new StringBuilder("\"") : escaped;
+                int index = "\"\\\b\f\n\r\t".indexOf(letter);
+                escaped.append(text, copied, i).append('\\');
+                if (index >= 0) {
+                    escaped.append("\"\\bfnrt".charAt(index));
+                } else {
+                    escaped.append('u').append(HexFormat.of().toHexDigits(letter));
                 }
-                byte[] bytes = Base64.getDecoder().decode(json.nextString());
-                json.endObject();
-                return bytes;
-            default:
-                String number = json.nextString();
-                if (number.contains(".") || number.contains("e")) {
-                    return Double.valueOf(number);
-                }
-                return Long.valueOf(number);
+                copied = i + 1;
+            }
         }
+        return escaped == null ? '"' + text + '"' : escaped.append(text, copied, text.length()).append('"').toString();
     }
 
     // The value is not null in the following.
