@@ -1,8 +1,6 @@
 package rqlitepp;
 
 import java.sql.SQLException;
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 
 /**
  * A framework's SQLite dialect assumes serializable transactions, so it omits FOR UPDATE. In READ COMMITTED, that would
@@ -11,10 +9,8 @@ import java.util.concurrent.ConcurrentHashMap;
 final class Frameworks {
     /** Enough for the driver, a pool and a few wrappers. */
     private static final int FRAMES_MAX = 40;
-    private static final int KNOWN_STATEMENTS_MAX = 1000;
-    private static final int KNOWN_CHARACTERS_MAX = 4000;
-    /** Those with which other callers than Flyway have begun a transaction. */
-    private static final Set<String> KNOWN_STATEMENTS = ConcurrentHashMap.newKeySet();
+    /** The statements with which other callers than Flyway have begun a transaction. */
+    private static final TextCache<Boolean> KNOWN_STATEMENTS = new TextCache<>();
 
     private Frameworks() {
     }
@@ -33,16 +29,13 @@ final class Frameworks {
      * migrations. It begins with a query of its own, so the stack is examined only once for each statement.
      */
     static boolean callerNeedsWriteLock(String statement) {
-        if (KNOWN_STATEMENTS.contains(statement)) {
+        if (KNOWN_STATEMENTS.get(statement) != null) {
             return false;
         }
         boolean isFlyway = StackWalker.getInstance().walk(frames -> frames.limit(FRAMES_MAX)
                 .anyMatch(frame -> frame.getClassName().startsWith("org.flywaydb.")));
-        if (!isFlyway && statement.length() <= KNOWN_CHARACTERS_MAX) {
-            if (KNOWN_STATEMENTS.size() >= KNOWN_STATEMENTS_MAX) {
-                KNOWN_STATEMENTS.clear();
-            }
-            KNOWN_STATEMENTS.add(statement);
+        if (!isFlyway) {
+            KNOWN_STATEMENTS.put(statement, true);
         }
         return isFlyway;
     }

@@ -49,11 +49,15 @@ class JdbcStatement extends StatementDefaults {
             List<Call> calls = new ArrayList<>();
             for (Sql sql : Sql.split(Values.checkedText(script))) {
                 boolean returnsKeys = keyColumns != null && keyColumns.length > 0 && sql.changesRows();
-                String text = !returnsKeys ? sql.text() : sql.text() + (sql.hasReturning() ? ", " : " RETURNING ")
-                        + Arrays.stream(keyColumns).map(Call::column).collect(Collectors.joining(", "));
-                calls.add(new Call(sql, Values.quote(text), "", returnsKeys ? keyColumns.length : 0));
+                calls.add(returnsKeys ? returning(sql, keyColumns) : new Call(sql, sql.json(), "", 0));
             }
             return calls;
+        }
+
+        private static Call returning(Sql sql, String[] keyColumns) {
+            String text = sql.text() + (sql.hasReturning() ? ", " : " RETURNING ")
+                    + Arrays.stream(keyColumns).map(Call::column).collect(Collectors.joining(", "));
+            return new Call(sql, Values.quote(text), "", keyColumns.length);
         }
 
         /** In double quotes, the name of a missing column could be taken for a string. */

@@ -13,11 +13,13 @@ import java.util.regex.Pattern;
  * What the driver has to know about a statement before it sends it.
  *
  * @param text without a final semicolon or comment
+ * @param json the text as a JSON string
  * @param verb the keyword after any WITH clause, "COMMIT" for END, or "ROLLBACK TO"
  * @param subject the savepoint or the PRAGMA, in upper case
+ * @param isPlain a well-formed COMMIT, ROLLBACK, or BEGIN that takes no lock: it need not be sent at once
  */
-record Sql(String text, String verb, String subject, int parameterCount, boolean isUpsert, boolean isConcurrent,
-        boolean hasReturning) {
+record Sql(String text, String json, String verb, String subject, int parameterCount, boolean isUpsert,
+        boolean isConcurrent, boolean hasReturning, boolean isPlain) {
     private static final Pattern TOKEN = Pattern.compile("\\x{FEFF}|" // SQLite skips a byte order mark
             + "--[^\\n]*+|/\\*.*?(?:\\*/|\\z)|((?:'[^']*+')++|(?:\"[^\"]*+\")++|(?:`[^`]*+`)++|\\[[^\\]]*+]|\\?[0-9]*+"
             + "|[:@$]?[\\w\\P{ASCII}][\\w$\\P{ASCII}]*+|\\S)", Pattern.DOTALL);
@@ -30,11 +32,7 @@ record Sql(String text, String verb, String subject, int parameterCount, boolean
     private static final Set<String> READS = Set.of("SELECT", "VALUES", "EXPLAIN");
     private static final Set<String> CONTROL =
             Set.of("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "ROLLBACK TO");
-
-    /** A well-formed COMMIT, ROLLBACK, or BEGIN that takes no lock: it need not be sent at once. */
-    boolean isPlain() {
-        return controlsTransaction() && PLAIN.matcher(text).matches();
-    }
+    private static final TextCache<List<Sql>> SCRIPTS = new TextCache<>();
 
     boolean onlyReads() {
         return READS.contains(verb);
@@ -59,6 +57,15 @@ record Sql(String text, String verb, String subject, int parameterCount, boolean
 
     /** The statements of a script, without empty ones. */
     static List<Sql> split(String script) {
+        List<Sql> statements = SCRIPTS.get(script);
+        if (statements == null) {
+            statements = List.copyOf(parse(script));
+            SCRIPTS.put(script, statements);
+        }
+        return statements;
+    }
+
+    private static List<Sql> parse(String script) {
         List<Sql> statements = new ArrayList<>();
         List<String> tokens = new ArrayList<>();
         int begin = 0;
@@ -94,8 +101,8 @@ record Sql(String text, String verb, String subject, int parameterCount, boolean
         String subject = tokens.get(verb.equals("PRAGMA") && tokens.size() > 1 ? 1 : tokens.size() - 1);
         boolean isUpsert = Collections.indexOfSubList(tokens, List.of("DO", "UPDATE")) >= 0;
         boolean isConcurrent = (verb.equals("BEGIN") || verb.equals("PRAGMA")) && tokens.contains("CONCURRENT");
-        return new Sql(text, verb, unquote(subject), countParameters(tokens), isUpsert, isConcurrent,
-                tokens.contains("RETURNING"));
+        return new Sql(text, Values.quote(text), verb, unquote(subject), countParameters(tokens), isUpsert,
+                isConcurrent, tokens.contains("RETURNING"), CONTROL.contains(verb) && PLAIN.matcher(text).matches());
     }
 
     private static String verbOf(List<String> tokens) {
