@@ -19,6 +19,7 @@ import report
 from databases import DATABASES
 from drivers import DRIVERS
 from history import HISTORY
+from jdbc_load import JDBC_LOAD
 from large import LARGE
 from load import Outcome
 from paths import PATHS
@@ -31,7 +32,7 @@ from statements import STATEMENTS
 from tpcc import TPCC
 
 DEFAULT = ROWS + PATHS + POSTGRES + DRIVERS
-ALL = DEFAULT + STATEMENTS + TPCC + PAUSES + DATABASES + HISTORY + LARGE
+ALL = DEFAULT + STATEMENTS + TPCC + JDBC_LOAD + PAUSES + DATABASES + HISTORY + LARGE
 FLOORS = os.path.join(TOP, "tests/perf/floors.txt")
 
 
