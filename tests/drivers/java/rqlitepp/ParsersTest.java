@@ -38,8 +38,11 @@ public final class ParsersTest {
 
         @Override
         public ByteBuffer read() {
-            return part.hasRemaining() ? part
-                    : part.limit(Math.min(all.length, part.limit() + 1 + random.nextInt(largest)));
+            if (!part.hasRemaining()) {
+                Arrays.fill(all, Math.max(0, part.limit() - largest), part.limit(), (byte) '?'); // as a link reuses it
+                part.limit(Math.min(all.length, part.limit() + 1 + random.nextInt(largest)));
+            }
+            return part;
         }
     }
 

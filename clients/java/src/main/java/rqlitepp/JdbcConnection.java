@@ -14,6 +14,8 @@ import java.util.concurrent.Executor;
 
 /** Threads may share it, but then also share its transaction. The monitor guards the session. */
 final class JdbcConnection extends ConnectionDefaults {
+    private static final List<String> WITHOUT_BEGIN = List.of("BEGIN", "COMMIT", "ROLLBACK", "VACUUM");
+
     final Settings settings;
 
     private final Session session;
@@ -68,7 +70,7 @@ final class JdbcConnection extends ConnectionDefaults {
     /** Whether the statement will be part of a transaction. */
     synchronized boolean isTransactional(Sql sql) {
         // SQLite would ignore that PRAGMA in a transaction.
-        boolean needsNone = List.of("BEGIN", "COMMIT", "ROLLBACK", "VACUUM").contains(sql.verb())
+        boolean needsNone = WITHOUT_BEGIN.contains(sql.verb())
                 || sql.verb().equals("PRAGMA") && sql.subject().equals("FOREIGN_KEYS");
         return session.inTransaction() || !autoCommit && !needsNone;
     }

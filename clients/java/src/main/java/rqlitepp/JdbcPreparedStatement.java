@@ -15,7 +15,11 @@ final class JdbcPreparedStatement extends JdbcStatement implements ParameterSett
     JdbcPreparedStatement(JdbcConnection connection, String sql, String[] keyColumns) throws SQLException {
         super(connection);
         unbound = Call.of(sql, keyColumns);
-        parameters = new String[unbound.stream().mapToInt(call -> call.sql().parameterCount()).sum()];
+        int count = 0;
+        for (Call call : unbound) {
+            count += call.sql().parameterCount();
+        }
+        parameters = new String[count];
     }
 
     @Override

@@ -105,7 +105,8 @@ final class JdbcResultSet extends ResultSetDefaults {
     }
 
     private long integer(int column, int bits) throws SQLException {
-        return value(column) == null ? 0 : Values.integer(value(column), bits);
+        Object value = value(column);
+        return value == null ? 0 : Values.integer(value, bits);
     }
 
     private LocalDateTime getLocal(int column) throws SQLException {
@@ -168,7 +169,8 @@ final class JdbcResultSet extends ResultSetDefaults {
 
     @Override
     public String getString(int column) throws SQLException {
-        return value(column) == null ? null : Values.text(value(column));
+        Object value = value(column);
+        return value == null ? null : Values.text(value);
     }
 
     @Override

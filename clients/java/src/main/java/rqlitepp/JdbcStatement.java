@@ -44,6 +44,11 @@ class JdbcStatement extends StatementDefaults {
             return keyCount > 0;
         }
 
+        /** As an element of a request. */
+        StringBuilder appendTo(StringBuilder body) {
+            return body.append('[').append(text).append(parameters).append(']');
+        }
+
         /** Without parameters. */
         static List<Call> of(String script, String[] keyColumns) throws SQLException {
             List<Call> calls = new ArrayList<>();
@@ -87,7 +92,8 @@ class JdbcStatement extends StatementDefaults {
         withKeys.clear();
         running = connection.deadline(timeout);
         boolean isOutside = connection.getAutoCommit() && !connection.inTransaction();
-        List<Sql> script = calls.stream().map(Call::sql).toList();
+        List<Sql> script = new ArrayList<>(calls.size());
+        calls.forEach(call -> script.add(call.sql()));
         boolean risksForeignKeys = connection.beforeScript(running, script);
         boolean hasFailed = true;
         try {
@@ -114,27 +120,27 @@ class JdbcStatement extends StatementDefaults {
             }
             int together = connection.isTransactional(first.sql()) ? ELEMENTS_PER_REQUEST : ELEMENTS_IN_AUTOCOMMIT;
             int most = first.sql().changesRows() ? together : 1;
-            List<String> elements = new ArrayList<>();
-            for (long size = 0; end < calls.size() && end - begin < most && size < CHARACTERS_PER_REQUEST
+            StringBuilder body = new StringBuilder();
+            for (; end < calls.size() && end - begin < most && body.length() < CHARACTERS_PER_REQUEST
                     && calls.get(end).sql() == first.sql(); end++) {
-                elements.add("[" + calls.get(end).text() + calls.get(end).parameters() + "]");
-                size += elements.get(end - begin).length();
+                calls.get(end).appendTo(body.append(end == begin ? '[' : ','));
             }
-            sendTogether(first, elements, mayBegin);
+            sendTogether(calls.subList(begin, end), body.append(']').toString(), mayBegin);
         }
     }
 
-    private void sendTogether(Call call, List<String> elements, boolean mayBegin) throws SQLException {
-        String body = "[" + String.join(",", elements) + "]";
-        Reply reply = elements.size() == 1 || connection.isTransactional(call.sql())
-                ? connection.execute(running, call.sql(), body, mayBegin)
-                : connection.executeBatch(running, call.sql(), body);
+    /** The calls are executions of the same statement. */
+    private void sendTogether(List<Call> calls, String body, boolean mayBegin) throws SQLException {
+        Sql sql = calls.get(0).sql();
+        Reply reply = calls.size() == 1 || connection.isTransactional(sql)
+                ? connection.execute(running, sql, body, mayBegin) : connection.executeBatch(running, sql, body);
         if (reply != null) {
-            take(call, reply);
+            take(calls.get(0), reply);
             return;
         }
-        for (String element : elements) {
-            take(call, connection.execute(running, call.sql(), "[" + element + "]", mayBegin));
+        for (Call call : calls) {
+            String single = call.appendTo(new StringBuilder("[")).append(']').toString();
+            take(call, connection.execute(running, sql, single, mayBegin));
         }
     }
 
@@ -160,7 +166,11 @@ class JdbcStatement extends StatementDefaults {
 
     final long update(List<Call> calls) throws SQLException {
         run(calls, true);
-        return outcomes.stream().mapToLong(Outcome::count).sum();
+        long total = 0;
+        for (Outcome outcome : outcomes) {
+            total += outcome.count();
+        }
+        return total;
     }
 
     final void checkOpen() throws SQLException {

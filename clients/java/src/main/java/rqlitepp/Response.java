@@ -3,6 +3,7 @@ package rqlitepp;
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.io.ByteArrayOutputStream;
 import java.io.EOFException;
 import java.io.IOException;
 import java.net.ProtocolException;
@@ -14,6 +15,9 @@ final class Response implements AutoCloseable {
     /** Of all header lines together, and of the lines around one chunk. */
     private static final int LINE_BYTES_MAX = 384 << 10;
     private static final int PREFIX_BYTES = 8192;
+    /** Those that the driver uses. It creates no string for any other. */
+    private static final String[] HEADERS = {"content-length", "transfer-encoding", "connection", "x-rqlite-cause",
+        "x-rqlite-effect", "x-rqlite-overloaded", "retry-after"};
 
     final Spool body = new Spool();
     int status;
@@ -32,6 +36,10 @@ final class Response implements AutoCloseable {
     private long contentLength = -1;
     private boolean isChunked;
     private int lineBytes;
+    /** The latest line, without its CRLF or LF, is this range of the array. */
+    private byte[] line;
+    private int lineBegin;
+    private int lineEnd;
 
     interface Source {
         /** As {@link Link#read}. */
@@ -66,19 +74,34 @@ final class Response implements AutoCloseable {
     }
 
     private void readHead() throws IOException {
-        String first = readLine();
+        readLine();
+        String first = restOfLine(0);
         if (first.length() < 12 || !first.startsWith("HTTP/1.") || first.charAt(8) != ' '
                 || first.length() > 12 && first.charAt(12) != ' ') {
             throw new ProtocolException("the response is not HTTP/1.1; check the port, and whether it needs TLS");
         }
         status = (int) number(first.substring(9, 12), 10);
         keepsAlive = first.charAt(7) != '0';
-        for (String line = readLine(); !line.isEmpty(); line = readLine()) {
-            int colon = line.indexOf(':');
-            if (colon > 0 && status >= 200) {
-                takeHeader(line.substring(0, colon).toLowerCase(Locale.ROOT), line.substring(colon + 1).trim());
+        while (readLine()) {
+            for (String name : HEADERS) {
+                if (status >= 200 && isHeader(name)) {
+                    takeHeader(name, restOfLine(name.length() + 1).trim());
+                }
             }
         }
+    }
+
+    /** Whether the line has this name, which is in lower case. */
+    private boolean isHeader(String name) {
+        if (lineEnd - lineBegin <= name.length() || line[lineBegin + name.length()] != ':') {
+            return false;
+        }
+        for (int i = 0; i < name.length(); i++) {
+            if (Character.toLowerCase((char) line[lineBegin + i]) != name.charAt(i)) {
+                return false;
+            }
+        }
+        return true;
     }
 
     private void takeHeader(String name, String value) throws IOException {
@@ -104,7 +127,7 @@ final class Response implements AutoCloseable {
             }
             case "x-rqlite-overloaded" -> asksToWait |= value.equals("true");
             case "retry-after" -> asksToWait = true;
-            default -> { }
+            default -> throw new AssertionError(name);
         }
     }
 
@@ -129,21 +152,20 @@ final class Response implements AutoCloseable {
     private void readChunks() throws IOException {
         for (long size = readChunkSize(); size > 0; size = readChunkSize()) {
             copy(size);
-            if (!readLine().isEmpty()) {
+            if (readLine()) {
                 throw new ProtocolException("a chunk of the response is longer than its size");
             }
         }
-        String trailer;
+        boolean isTrailer;
         do {
-            trailer = readLine();
-        } while (!trailer.isEmpty());
+            isTrailer = readLine();
+        } while (isTrailer);
     }
 
     private long readChunkSize() throws IOException {
         lineBytes = 0;
-        String line = readLine();
-        int extension = line.indexOf(';');
-        return number((extension < 0 ? line : line.substring(0, extension)).trim(), 16);
+        readLine();
+        return number(restOfLine(0).split(";", 2)[0].trim(), 16);
     }
 
     private void copy(long count) throws IOException {
@@ -156,30 +178,42 @@ final class Response implements AutoCloseable {
         }
     }
 
-    /** Without its CRLF or LF. */
-    private String readLine() throws IOException {
-        StringBuilder earlierParts = null;
-        while (true) {
-            ByteBuffer bytes = next();
-            byte[] array = bytes.array();
-            int begin = bytes.position();
-            int end = begin;
-            while (end < bytes.limit() && array[end] != '\n') {
-                end++;
-            }
-            boolean isComplete = end < bytes.limit();
-            bytes.position(isComplete ? end + 1 : end);
-            lineBytes += bytes.position() - begin;
-            if (lineBytes > LINE_BYTES_MAX) {
-                throw new ProtocolException("the headers of the response exceed " + LINE_BYTES_MAX + " bytes");
-            }
-            String part = new String(array, begin, end - begin, ISO_8859_1);
-            if (isComplete) {
-                String line = earlierParts == null ? part : earlierParts.append(part).toString();
-                return line.endsWith("\r") ? line.substring(0, line.length() - 1) : line;
-            }
-            earlierParts = earlierParts == null ? new StringBuilder(part) : earlierParts.append(part);
+    /** Returns false if the line is empty. The line is valid until the next read. */
+    private boolean readLine() throws IOException {
+        if (!readPartOfLine()) {
+            ByteArrayOutputStream parts = new ByteArrayOutputStream();
+            do {
+                parts.write(line, lineBegin, lineEnd - lineBegin);
+            } while (!readPartOfLine());
+            parts.write(line, lineBegin, lineEnd - lineBegin);
+            line = parts.toByteArray();
+            lineBegin = 0;
+            lineEnd = line.length;
         }
+        lineEnd -= lineEnd > lineBegin && line[lineEnd - 1] == '\r' ? 1 : 0;
+        return lineEnd > lineBegin;
+    }
+
+    /** Returns whether it is the last part. */
+    private boolean readPartOfLine() throws IOException {
+        ByteBuffer bytes = next();
+        int end = bytes.position();
+        line = bytes.array();
+        lineBegin = end;
+        while (end < bytes.limit() && line[end] != '\n') {
+            end++;
+        }
+        lineEnd = end;
+        bytes.position(Math.min(end + 1, bytes.limit()));
+        lineBytes += bytes.position() - lineBegin;
+        if (lineBytes > LINE_BYTES_MAX) {
+            throw new ProtocolException("the headers of the response exceed " + LINE_BYTES_MAX + " bytes");
+        }
+        return end < bytes.limit();
+    }
+
+    private String restOfLine(int offset) {
+        return new String(line, lineBegin + offset, lineEnd - lineBegin - offset, ISO_8859_1);
     }
 
     private ByteBuffer next() throws IOException {

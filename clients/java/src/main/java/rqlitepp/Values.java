@@ -119,7 +119,10 @@ final class Values {
 
     /** Drops a fraction, but never the high bits. */
     static long integer(Object value, int bits) throws SQLException {
-        BigInteger whole = value instanceof Long number ? BigInteger.valueOf(number) : decimal(value).toBigInteger();
+        if (value instanceof Long number && number >> (bits - 1) == number >> (Long.SIZE - 1)) {
+            return number;
+        }
+        BigInteger whole = decimal(value).toBigInteger();
         if (whole.bitLength() >= bits) {
             throw new SQLDataException("the value " + whole + " does not fit in " + bits + " bits", "22003");
         }
