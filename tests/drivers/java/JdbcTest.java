@@ -108,6 +108,8 @@ public final class JdbcTest {
         }
         equal(echo(1.0).getString(2), "real");
         fails("22003", () -> echo(1L << 31).getInt(1));
+        fails("22003", () -> echo(-129).getByte(1));
+        equal(List.of(echo(-128).getByte(1), echo(127).getByte(1)), List.of(Byte.MIN_VALUE, Byte.MAX_VALUE));
         fails("22018", () -> echo("one").getLong(1));
         fails("22021", () -> echo("\ud83e"));
         fails("07001", () -> db.prepareStatement("SELECT ?").executeQuery());
@@ -258,6 +260,13 @@ public final class JdbcTest {
         }
         equal(((BatchUpdateException) fails("23505", insert::executeBatch)).getUpdateCounts().length, 1005);
         equal(committed().subList(3504, committed().size()), List.of(11_004, 11_005));
+        PreparedStatement withoutKeys = db.prepareStatement("INSERT INTO t(id) VALUES(?)");
+        for (int row = 1; row <= 500; row++) {
+            withoutKeys.setLong(1, row == 400 ? 7 : Long.MIN_VALUE + row); // the longest results
+            withoutKeys.addBatch();
+        }
+        equal(((BatchUpdateException) fails("23505", withoutKeys::executeBatch)).getUpdateCounts().length, 399);
+        equal(column(other.createStatement().executeQuery("SELECT count(*) FROM t WHERE id < 0")), List.of(399));
     }
 
     private static void transactions() throws SQLException {

@@ -17,8 +17,9 @@ import java.util.stream.Collectors;
 class JdbcStatement extends StatementDefaults {
     private static final int ELEMENTS_PER_REQUEST = 1000;
     private static final int CHARACTERS_PER_REQUEST = 1 << 20;
-    /** Their results must fit into an idempotency record. */
-    private static final int ELEMENTS_IN_AUTOCOMMIT = 100;
+    /** Their results must fit into an idempotency record of 16 KiB. One without rows has at most 76 bytes. */
+    private static final int ELEMENTS_IN_AUTOCOMMIT = 200;
+    private static final int ELEMENTS_WITH_ROWS_IN_AUTOCOMMIT = 100;
 
     final JdbcConnection connection;
     final List<Call> batch = new ArrayList<>();
@@ -118,8 +119,7 @@ class JdbcStatement extends StatementDefaults {
             if (first.parameters().isEmpty() && first.sql().parameterCount() > 0) {
                 throw new SQLException("a statement with parameters needs prepareStatement()", "07001");
             }
-            int together = connection.isTransactional(first.sql()) ? ELEMENTS_PER_REQUEST : ELEMENTS_IN_AUTOCOMMIT;
-            int most = first.sql().changesRows() ? together : 1;
+            int most = elementsPerRequest(first);
             StringBuilder body = new StringBuilder();
             for (; end < calls.size() && end - begin < most && body.length() < CHARACTERS_PER_REQUEST
                     && calls.get(end).sql() == first.sql(); end++) {
@@ -127,6 +127,17 @@ class JdbcStatement extends StatementDefaults {
             }
             sendTogether(calls.subList(begin, end), body.append(']').toString(), mayBegin);
         }
+    }
+
+    private int elementsPerRequest(Call call) {
+        if (!call.sql().changesRows()) {
+            return 1;
+        }
+        if (connection.isTransactional(call.sql())) {
+            return ELEMENTS_PER_REQUEST;
+        }
+        return call.returnsKeys() || call.sql().hasReturning() ? ELEMENTS_WITH_ROWS_IN_AUTOCOMMIT
+                : ELEMENTS_IN_AUTOCOMMIT;
     }
 
     /** The calls are executions of the same statement. */
