@@ -65,6 +65,8 @@ def test_host_names() -> None:
         hosts.write_text("127.0.0.1 shop_db_1 other\n")
         jvm = (f"-Djdk.net.hosts.file={hosts}",)
         run("connect", f"jdbc:rqlite://stopped_db,shop_db_1:{node.http}", jvm=jvm)
+        only_ipv4 = ("-Djava.net.preferIPv4Stack=true",)
+        run("connect", f"jdbc:rqlite://[::1]:{node.http}?failover_timeout=0", jvm=only_ipv4, error="cannot use IPv6")
         node.stop()
         certificate, key = authority.issue("node")
         node.start(extra=["-http-cert", certificate, "-http-key", key])

@@ -22,6 +22,7 @@ import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
+import javax.net.ssl.SSLException;
 import javax.net.ssl.SSLHandshakeException;
 
 /** Sends a request to some node of the list, until one has taken it. It belongs to one session. */
@@ -150,8 +151,8 @@ final class Cluster {
             boolean wasSent = true;
             try {
                 write(link, head, content, watch);
-            } catch (InterruptedIOException e) {
-                throw e;
+            } catch (InterruptedIOException | SSLException e) {
+                throw e; // the socket may still be open, so a read might never end
             } catch (IOException e) {
                 wasSent = false; // the node may have refused the request before its end, and said why
             }

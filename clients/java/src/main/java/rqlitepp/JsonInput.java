@@ -141,7 +141,7 @@ final class JsonInput {
         if (end == first || point == first || point == end - 1) {
             throw malformed();
         }
-        if (end - first > (point < 0 ? LONG_DIGITS : EXACT_DIGITS + 1) || end < limit && (buffer[end] | 32) == 'e') {
+        if (end - first > (point < 0 ? LONG_DIGITS : EXACT_DIGITS + 1) || isExponent(end)) {
             return longNumber(end, point >= 0);
         }
         position = end;
@@ -152,9 +152,13 @@ final class JsonInput {
         return isNegative ? -real : real;
     }
 
+    private boolean isExponent(int index) {
+        return index < limit && (buffer[index] == 'e' || buffer[index] == 'E');
+    }
+
     private Object longNumber(int endOfDigits, boolean hasFraction) throws IOException {
         int end = endOfDigits;
-        while (end < limit && "0123456789eE+-".indexOf(buffer[end]) >= 0) {
+        while (end < limit && isInNumber(buffer[end])) {
             end++;
         }
         String text = new String(buffer, position, end - position, ISO_8859_1);
@@ -259,7 +263,7 @@ final class JsonInput {
     }
 
     private static boolean isInNumber(int letter) {
-        return letter >= '0' && letter <= '9' || letter == '-' || letter == '.' || letter == '+' || (letter | 32) == 'e';
+        return letter >= '0' && letter <= '9' || "-.+eE".indexOf(letter) >= 0;
     }
 
     private void expectWord(String word) throws IOException {

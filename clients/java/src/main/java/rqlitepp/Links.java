@@ -1,9 +1,11 @@
 package rqlitepp;
 
 import java.io.IOException;
+import java.net.ConnectException;
 import java.net.InetSocketAddress;
 import java.net.SocketTimeoutException;
 import java.net.UnknownHostException;
+import java.nio.channels.UnsupportedAddressTypeException;
 import java.sql.SQLException;
 import java.util.ArrayDeque;
 import java.util.Deque;
@@ -82,6 +84,8 @@ final class Links {
             link.connect(target, watch);
             isConnected = true;
             return link;
+        } catch (UnsupportedAddressTypeException e) {
+            throw new ConnectException("this JVM cannot use IPv6");
         } finally {
             if (!isConnected) {
                 link.close();
