@@ -21,17 +21,11 @@ def new_folder():
     return folder
 
 
-@functools.cache
-def java_driver():
-    jar = new_folder() + "/driver.jar"
-    subprocess.run([CLIENTS / "java/build", jar], check=True)
-    return jar
-
-
 def java_program(name):
     """The command for a class of the directory java, which gets the driver as a user does: from its jar."""
     folder = new_folder()
-    path = f"{folder}:{java_driver()}:/usr/share/java/gson.jar"
+    path = f"{folder}:{folder}/driver.jar:/usr/share/java/gson.jar"
+    subprocess.run([CLIENTS / "java/build", f"{folder}/driver.jar"], check=True)
     sources = ["-encoding", "UTF-8", "-d", folder, HERE / f"java/{name}.java"]
     subprocess.run(["javac", "-Xlint:all,-path", "-Werror", "-cp", path, *sources], check=True)
     return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", path, name]
