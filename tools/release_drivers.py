@@ -126,7 +126,9 @@ def parts_of(path: Path) -> set[str]:
     """The top-level statements of a Python file, the examples of a page, or else the whole text."""
     text = path.read_text() if path.exists() else ""
     if path.suffix == ".py":
-        return {ast.unparse(part) for statement in ast.parse(text).body for part in split_import(statement)}
+        module = ast.parse(text)
+        statements = module.body[1:] if ast.get_docstring(module) else module.body
+        return {ast.unparse(part) for statement in statements for part in split_import(statement)}
     return set(re.findall(r"^```.*?^```", text, re.M | re.S)) if path.suffix == ".md" else {text}
 
 

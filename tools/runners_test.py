@@ -98,7 +98,7 @@ class ReleasesTest(unittest.TestCase):
             self.assertEqual(not outcome.problem, passes, (output, accepted))
 
     def test_a_released_driver_test_is_skipped_only_if_it_is_unchanged(self):
-        script = "from adapters import run\ndef test_a(): run(1)\ndef test_b(): run(2)\n"
+        script = "'Old.'\nfrom adapters import run\ndef test_a(): run(1)\ndef test_b(): run(2)\n"
         files = {
             "scenarios_test.py": script,
             "adapters.py": "run = print\ndef test_shared(): pass\n",
@@ -113,6 +113,7 @@ class ReleasesTest(unittest.TestCase):
             ({"scenarios_test.py": script.replace("import run", "import new, run")}, []),
             ({"scenarios_test.py": script.replace("import run", "import new as run")}, None),
             ({"adapters.py": "run = print\n"}, ["test_shared"]),
+            ({"scenarios_test.py": script.replace("Old", "New")}, []),
             ({"adapters.py": "run = repr\n"}, None),
             ({"go/main.go": "new"}, None),
         ):
