@@ -76,11 +76,22 @@ func (s *scanner) word(word string) {
 	}
 }
 
+// isPlainText has the ASCII characters that stand for themselves in a string.
+var isPlainText = func() (table [256]bool) {
+	for b := ' '; b < utf8.RuneSelf; b++ {
+		table[b] = b != '"' && b != '\\'
+	}
+	return table
+}()
+
 // text returns the value of a string.
 func (s *scanner) text() []byte {
 	s.expect('"')
-	data, begin, isEscaped, bits := s.data, s.at, false, byte(0)
-	for at := begin; at < len(data) && data[at] >= ' '; at++ {
+	data, begin, at, isEscaped, bits := s.data, s.at, s.at, false, byte(0)
+	for at < len(data) && isPlainText[data[at]] {
+		at++
+	}
+	for ; at < len(data) && data[at] >= ' '; at++ {
 		switch b := data[at]; {
 		case b == '\\':
 			at, isEscaped = at+1, true
@@ -135,6 +146,28 @@ func (s *scanner) number() (number []byte, isInteger bool) {
 		return nil, false
 	}
 	return s.data[begin:s.at], s.at == end
+}
+
+// shortNumber reads a number of at most 15 digits, without a sign or an exponent. Its value is digits / scale, and only
+// an integer has the scale 1. For anything else, it reads nothing and returns the scale 0.
+func (s *scanner) shortNumber() (digits, scale int64) {
+	data, at := s.data[s.at:], 0
+	for ; at < len(data) && isDigit(data[at]); at++ {
+		digits = 10*digits + int64(data[at]-'0')
+	}
+	if scale = 1; at == 0 || at > 1 && data[0] == '0' {
+		return 0, 0
+	}
+	if at+1 < len(data) && data[at] == '.' && isDigit(data[at+1]) {
+		for at++; at < len(data) && isDigit(data[at]); at++ {
+			digits, scale = 10*digits+int64(data[at]-'0'), 10*scale
+		}
+	}
+	if at > 15 || at == len(data) || data[at] != ',' && data[at] != ']' {
+		return 0, 0
+	}
+	s.at += at
+	return digits, scale
 }
 
 // acceptEither does not skip white space.

@@ -164,6 +164,11 @@ func decode(s *scanner, declared string) driver.Value {
 		s.word("null")
 		return nil
 	}
+	if digits, scale := s.shortNumber(); scale == 1 {
+		return decodeInteger(digits, declared)
+	} else if scale > 1 {
+		return float64(digits) / float64(scale) // both are exact, so the quotient is rounded correctly
+	}
 	number, isInteger := s.number()
 	if isInteger {
 		if integer, err := strconv.ParseInt(string(number), 10, 64); err == nil {
