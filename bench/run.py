@@ -102,7 +102,8 @@ def parser() -> argparse.ArgumentParser:
         "rows",
         nargs="*",
         metavar="ROW",
-        help="name, pattern ('insert*') or group; none: all but statements, tpcc, pauses, databases, history, large, huge",
+        help="name, pattern ('insert*') or group; "
+        "none: all but statements, tpcc, pauses, databases, history, large, huge",
     )
     made.add_argument("--quick", action="store_true", help="one run, a second a row")
     made.add_argument("--runs", type=int, metavar="N", help="how many; shown are medians and half of the range (5)")
