@@ -8,6 +8,7 @@
 
 #include "base/letters.h"
 #include "command/transaction.h"
+#include "sql/captured_tables.h"
 #include "sql/tuning.h"
 
 namespace rq::session {
@@ -29,12 +30,6 @@ Step local_error(int code, std::string message) {
 bool is_pragma(const Statement& statement, std::string_view name) {
   return statement.facts.verb == Verb::Pragma && !statement.facts.explain &&
          sql::same_name(statement.facts.pragma_name, name);
-}
-
-std::string quoted_name(std::string_view name) {
-  std::string quoted = "\"";
-  for (const char c : name) quoted.append(c == '"' ? 2 : 1, c);
-  return quoted += '"';
 }
 
 bool any_mentions_pragma(Statements statements) {
@@ -133,7 +128,7 @@ Step request_for(Mode mode, const Situation& situation, Statements statements) {
       if (all_settings || affects_queries(setting.name)) add(step, setting);
   if (mode == Mode::Begin && situation.state.pending)
     for (const std::string& name : *situation.state.pending)
-      step.request.add_statements()->set_sql("SAVEPOINT " + quoted_name(name));
+      step.request.add_statements()->set_sql("SAVEPOINT " + sql::quoted_name(name));
   step.settings = static_cast<std::size_t>(step.request.statements_size());
   add(step, situation.state, statements);
   return step;

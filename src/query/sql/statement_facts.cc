@@ -153,8 +153,7 @@ std::optional<Begin> begin_of(std::string_view sql) {
   return token.kind == Token::Kind::End ? std::optional(begin) : std::nullopt;
 }
 
-// Also BEGIN READ COMMITTED: one request has the write lock throughout.
-void erase_concurrent(std::string& sql) {
+void erase_transaction_modes(std::string& sql) {
   StatementScanner scanner(sql);
   for (StatementFacts facts; scanner.next(facts);) {
     const std::optional<Begin> begin = facts.verb == Verb::Begin ? begin_of(facts.text) : std::nullopt;

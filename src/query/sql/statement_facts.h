@@ -87,8 +87,9 @@ bool ends_transaction(std::string_view sql, std::string_view savepoint);
 // either. nullopt: it isn't a BEGIN that can be understood.
 enum class Begin : std::uint8_t { Deferred, Immediate, Exclusive, ReadOnly, Concurrent, ReadCommitted };
 std::optional<Begin> begin_of(std::string_view sql);
-// Turns each BEGIN CONCURRENT into BEGIN by overwriting the word with spaces, so that offsets in errors stay valid.
-void erase_concurrent(std::string& sql);
+// Turns each BEGIN CONCURRENT and BEGIN READ COMMITTED into BEGIN, for a request that has the write lock throughout. It
+// overwrites the words with spaces, so that offsets in errors stay valid.
+void erase_transaction_modes(std::string& sql);
 
 inline constexpr std::string_view kConcurrentPragma = "concurrent";
 // The first statement of the text, if that is PRAGMA concurrent in any form. Of most texts it reads one token.

@@ -110,7 +110,7 @@ TEST(StatementFacts, BeginConcurrentBecomesWhatSqliteUnderstands) {
   EXPECT_EQ(begin_of("BEGIN CONCURENT"), std::nullopt);
   const std::string rest = "; SELECT '; BEGIN CONCURRENT'; END; BEGIN TRANSACTION concurrent; BEGIN CONCURRENT x";
   std::string script = "BEGIN /* concurrent */ concurrent; BEGIN read COMMITTED" + rest;
-  erase_concurrent(script);
+  erase_transaction_modes(script);
   EXPECT_EQ(script, "BEGIN /* concurrent */           ; BEGIN               " + rest);
 }
 

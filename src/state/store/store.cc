@@ -677,7 +677,7 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
   }
   // A transaction within one request cannot conflict.
   if ((facts & sql::kTransactionControl) != 0)
-    for (pb::Statement& text : *job->request.mutable_statements()) sql::erase_concurrent(*text.mutable_sql());
+    for (pb::Statement& text : *job->request.mutable_statements()) sql::erase_transaction_modes(*text.mutable_sql());
   job->store_ = this;
   count(job->request);
   job->facts_ = facts;
