@@ -10,6 +10,7 @@ namespace rq::http {
 namespace {
 
 std::optional<bool> dry_run_parameter(std::string_view query) {
+  if (query.find('%') == std::string_view::npos && !mentions_dry_run(query)) return std::nullopt;
   std::optional<bool> found;
   for (const auto& [name, value] : parse_query(query).value_or(QueryPairs()))
     if (mentions_dry_run(name)) found = found.value_or(false) || (value != "0" && !equal_but_case(value, "false"));

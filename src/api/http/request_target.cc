@@ -15,6 +15,8 @@ namespace {
 
 using Pairs = QueryPairs;
 
+constexpr std::size_t kUsualPairs = 8;  // of a driver's request
+
 const std::string* find(const Pairs& pairs, std::string_view key) {
   const auto found = std::ranges::find(pairs, key, [](const auto& pair) -> std::string_view { return pair.first; });
   return found == pairs.end() ? nullptr : &found->second;  // the first value counts
@@ -137,6 +139,7 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
 Result<QueryPairs> parse_query(std::string_view query) {
   Pairs out;
   if (query.find(';') != std::string_view::npos) return fail(Errc::BadRequest, "invalid semicolon separator in query");
+  out.reserve(kUsualPairs);
   while (!query.empty()) {
     const std::size_t end = std::min(query.find('&'), query.size());
     const std::string_view part = query.substr(0, end);

@@ -167,7 +167,8 @@ WriteEffect effect_of_refusal(const http::Request& request) {
 
 bool is_upload(const http::Request& request) {
   if (request.method != "POST") return false;
-  const Result<http::Target> target = http::parse_target(request.target);
+  const Result<http::Target> target = http::parse_target(
+      std::string_view(request.target).substr(0, request.target.find('?')));
   return target && (route_of(*target).starts_with("/db/load") || route_of(*target) == "/boot");
 }
 
