@@ -49,6 +49,8 @@ void let_sqlite_overwrite_with_reserve() {
 int main(int argc, char** argv) {
   // for no PRAGMA either: src/query/sql/reader.h
   ::sqlite3_config(SQLITE_CONFIG_MMAP_SIZE, sqlite3_int64{0}, sqlite3_int64{0});
+  // A transaction runs in a savepoint. With the default of 64 KiB, one that changes 16 pages would create a file.
+  ::sqlite3_config(SQLITE_CONFIG_STMTJRNL_SPILL, 512 << 10);
   sql::HeapMeter::install();
   ::setenv("TZ", "UTC", 1);  // stored times are UTC whatever the machine says (SQL's localtime too)
   app::use_two_arenas();
