@@ -7,6 +7,7 @@
 #include "hrana/protocol.h"
 #include "hrana/steps.h"
 #include "http/body_parser.h"
+#include "http/idempotency_key.h"
 #include "http/request_target.h"
 #include "net/search_list.h"
 #include "sql/dates.h"
@@ -34,6 +35,10 @@ void http_body(std::string_view input) {
     const Result<std::size_t> elements = all ? http::parse_all_statements(body, request)
                                              : http::parse_statements(body, request);
     if (elements) RQ_ASSERT(static_cast<std::size_t>(request.statements_size()) <= *elements);
+    if (!elements || !all) continue;
+    pb::Request packed;
+    RQ_ASSERT(http::parse_all_statements(body.assign(input), packed, http::Packing::Parameters));
+    RQ_ASSERT(http::once_of("", "", packed).digest() == http::once_of("", "", request).digest());
   }
 }
 

@@ -84,14 +84,8 @@ class Handler {
   Handler(pb::Request& request, bool keep_empty, std::size_t bytes_max, Packing packing)
       : request_(request), keep_empty_(keep_empty), packing_(packing), bytes_left_(bytes_max) {}
 
-  bool Null() {
-    return value(
-        nullptr, [](pb::Value&) {}, "<nil>");
-  }
-  bool Bool(bool flag) {
-    return value(
-        flag ? "true" : "false", [&](pb::Value& out) { out.set_integer(flag ? 1 : 0); }, "bool");
-  }
+  bool Null() { return value({}, "<nil>"); }
+  bool Bool(bool flag) { return value({.kind = pb::Value::kInteger, .integer = flag ? 1 : 0}, "bool"); }
   bool RawNumber(const char* text, rapidjson::SizeType size, bool) { return number({text, size}); }
   bool String(const char* text, rapidjson::SizeType size, bool) { return string({text, size}); }
   // Not called with kParseNumbersAsStringsFlag, but the reader's interface wants them.
@@ -118,9 +112,7 @@ class Handler {
     if (in_bytes_) {
       in_bytes_ = false;
       if (typed_ != Typed::No) return std::exchange(typed_, Typed::No) == Typed::Complete || type_defect_of_array();
-      pb::Value* out = next_value();
-      out->set_blob(std::move(bytes_));
-      bytes_.clear();
+      add_blob(std::exchange(bytes_, {}));
       return true;
     }
     if (depth_ == 1) {
@@ -147,6 +139,9 @@ class Handler {
   bool EndObject(rapidjson::SizeType) {
     --depth_;
     in_object_ = false;
+    if (packing_ == Packing::None) return true;
+    for (const pb::Parameter& parameter : statement_->parameters()) add(command::view_of(parameter));
+    command::Parameters().Swap(statement_->mutable_parameters());
     return true;
   }
 
@@ -174,27 +169,40 @@ class Handler {
   }
   void end_statement() {
     ++elements_;
-    if (packing_ == Packing::Parameters) command::pack_parameters(*statement_);
     if (statement_->sql().empty() && !keep_empty_) request_.mutable_statements()->RemoveLast();
     statement_ = nullptr;
     sql_seen_ = parameters_began_ = false;
   }
 
-  // Where the next parameter goes; a repeated name of one object replaces the value given before.
-  pb::Value* next_value() {
-    if (!in_object_) return statement_->add_parameters()->mutable_value();
+  // The members of an object are packed at its end, because a repeated name replaces the value given before.
+  bool packs() const { return packing_ == Packing::Parameters && !in_object_; }
+
+  pb::Parameter& next_parameter() {
+    if (!in_object_) return *statement_->add_parameters();
     const auto [place, fresh] = named_.try_emplace(key_, statement_->parameters_size());
-    pb::Parameter* parameter = fresh ? statement_->add_parameters() : statement_->mutable_parameters(place->second);
-    parameter->set_name(key_);
-    parameter->clear_value();
-    return parameter->mutable_value();
+    pb::Parameter& parameter = fresh ? *statement_->add_parameters() : *statement_->mutable_parameters(place->second);
+    parameter.set_name(key_);
+    return parameter;
   }
 
-  template <class Set>
-  bool value(const char*, Set set, std::string_view type) {
+  void add(command::ParameterView parameter) {
+    if (packs()) return command::append_packed(*statement_->mutable_packed_parameters(), parameter);
+    if (in_object_) parameter.name = key_;
+    command::assign(next_parameter(), parameter);
+  }
+  void add_text(std::string_view text) {
+    if (!packs()) return next_parameter().mutable_value()->set_text(clean(text));
+    add({.kind = pb::Value::kText, .bytes = is_ascii(text) ? text : std::string_view(valid_utf8(text))});
+  }
+  void add_blob(std::string bytes) {
+    if (!packs()) return next_parameter().mutable_value()->set_blob(std::move(bytes));
+    add({.kind = pb::Value::kBlob, .bytes = bytes});
+  }
+
+  bool value(const command::ParameterView& parameter, std::string_view type) {
     if (in_bytes_) return type_defect(type);
     if (!parameters_began_) return not_request();
-    set(*next_value());
+    add(parameter);
     return true;
   }
 
@@ -225,9 +233,9 @@ class Handler {
     if (in_bytes_) return typed(text);
     std::string blob;
     if (blob_text(text, blob))
-      next_value()->set_blob(std::move(blob));
+      add_blob(std::move(blob));
     else
-      next_value()->set_text(clean(text));
+      add_text(text);
     return true;
   }
 
@@ -239,11 +247,11 @@ class Handler {
       return typed_ != Typed::No || type_defect("string");
     }
     if (type == Typed::Text) {
-      next_value()->set_text(clean(text));
+      add_text(text);
     } else if (std::optional<std::string> blob = type == Typed::Blob ? decode_base64(text) : std::nullopt) {
-      next_value()->set_blob(*std::move(blob));
+      add_blob(*std::move(blob));
     } else if (type == Typed::Real && (text == "Infinity" || text == "-Infinity")) {
-      next_value()->set_real(text == "Infinity" ? HUGE_VAL : -HUGE_VAL);
+      add({.kind = pb::Value::kReal, .real = text == "Infinity" ? HUGE_VAL : -HUGE_VAL});
     } else {
       return type_defect("string");
     }
@@ -260,7 +268,7 @@ class Handler {
     std::int64_t integer = 0;
     const auto whole = std::from_chars(text.data(), text.data() + text.size(), integer);
     if (whole.ec == std::errc() && whole.ptr == text.data() + text.size()) {
-      next_value()->set_integer(integer);
+      add({.kind = pb::Value::kInteger, .integer = integer});
       return true;
     }
     double real = 0;
@@ -274,7 +282,7 @@ class Handler {
         return false;
       }
     }
-    next_value()->set_real(real);
+    add({.kind = pb::Value::kReal, .real = real});
     return true;
   }
 
@@ -380,8 +388,8 @@ Error write_too_large() {
 Result<std::size_t> parse_statements(std::string& body, pb::Request& request, std::size_t bytes_max, Packing packing) {
   return parse(body, request, false, bytes_max, packing);
 }
-Result<std::size_t> parse_all_statements(std::string& body, pb::Request& request) {
-  return parse(body, request, true, SIZE_MAX, Packing::None);
+Result<std::size_t> parse_all_statements(std::string& body, pb::Request& request, Packing packing) {
+  return parse(body, request, true, SIZE_MAX, packing);
 }
 
 }  // namespace rq::http

@@ -24,6 +24,6 @@ Result<std::size_t> parse_statements(std::string& body, pb::Request& request, st
                                      Packing packing = Packing::None);
 
 // The statements as they stand in the body, empty ones too, for /db/sql.
-Result<std::size_t> parse_all_statements(std::string& body, pb::Request& request);
+Result<std::size_t> parse_all_statements(std::string& body, pb::Request& request, Packing packing = Packing::None);
 
 }  // namespace rq::http

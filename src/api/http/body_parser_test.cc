@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <utility>
+
 namespace rq::http {
 namespace {
 
@@ -11,9 +13,16 @@ std::string problem(std::string body) {
   return parsed ? "" : parsed.error().text();
 }
 pb::Request good(std::string body) {
-  pb::Request request;
+  pb::Request request, packed;
+  std::string copy = body;
   const auto parsed = parse_statements(body, request);
   EXPECT_TRUE(parsed) << parsed.error().text();
+  EXPECT_TRUE(parse_statements(copy, packed, SIZE_MAX, Packing::Parameters));
+  for (pb::Statement& statement : *packed.mutable_statements()) {
+    EXPECT_TRUE(statement.parameters().empty());
+    EXPECT_TRUE(statement.MergeFromString(std::exchange(*statement.mutable_packed_parameters(), {})));
+  }
+  EXPECT_EQ(packed.SerializeAsString(), request.SerializeAsString());
   return request;
 }
 

@@ -1,12 +1,12 @@
 #include "http/idempotency_key.h"
 
-#include <openssl/evp.h>
+#include <openssl/sha.h>
 
 #include <algorithm>
 #include <array>
 #include <bit>
 #include <cstring>
-#include <memory>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -23,11 +23,11 @@ constexpr std::uint32_t kFormOfResults = command::kAssociative | command::kBlobA
 
 bool is_printable(char c) { return c >= ' ' && c <= '~'; }
 
-// SHA-256, cut: others' keys and requests must not be met on purpose. OpenSSL's part is expensive to begin with, so
-// each thread keeps one, and small pieces are gathered first. One at a time in a thread.
+// SHA-256, cut: others' keys and requests must not be met on purpose. OpenSSL's EVP interface would take longer to set
+// up than to hash a short request. Small pieces are gathered first.
 class Hash {
  public:
-  Hash() { RQ_ASSERT(EVP_DigestInit_ex2(context(), sha256(), nullptr) == 1); }
+  Hash() { RQ_ASSERT(SHA256_Init(&context_) == 1); }
   void add(std::uint64_t number) {
     static_assert(std::endian::native == std::endian::little, "the format is little endian");
     char bytes[sizeof number];
@@ -40,24 +40,13 @@ class Hash {
   }
   std::string value() {
     pass_on({gathered_.data(), size_});
-    unsigned char bytes[EVP_MAX_MD_SIZE];
-    unsigned size = 0;
-    RQ_ASSERT(EVP_DigestFinal_ex(context(), bytes, &size) == 1 && size >= kHashBytes);
+    unsigned char bytes[SHA256_DIGEST_LENGTH];
+    RQ_ASSERT(SHA256_Final(bytes, &context_) == 1);
     return {reinterpret_cast<const char*>(bytes), kHashBytes};
   }
 
  private:
-  static const EVP_MD* sha256() {
-    static const EVP_MD* const algorithm = EVP_MD_fetch(nullptr, "SHA256", nullptr);
-    return algorithm;
-  }
-  static EVP_MD_CTX* context() {
-    thread_local const std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> one(EVP_MD_CTX_new(), EVP_MD_CTX_free);
-    return one.get();
-  }
-  static void pass_on(std::string_view bytes) {
-    RQ_ASSERT(EVP_DigestUpdate(context(), bytes.data(), bytes.size()) == 1);
-  }
+  void pass_on(std::string_view bytes) { RQ_ASSERT(SHA256_Update(&context_, bytes.data(), bytes.size()) == 1); }
   void add_bytes(std::string_view bytes) {
     if (bytes.size() > gathered_.size() - size_) {
       pass_on({gathered_.data(), std::exchange(size_, 0)});
@@ -66,36 +55,37 @@ class Hash {
     std::memcpy(gathered_.data() + size_, bytes.data(), bytes.size());
     size_ += bytes.size();
   }
+  SHA256_CTX context_;
   std::array<char, 1024> gathered_;  // its first size_ bytes
   std::size_t size_ = 0;
 };
 
-void add(Hash& hash, const pb::Value& value) {
-  hash.add(static_cast<std::uint64_t>(value.kind_case()));
-  switch (value.kind_case()) {
+void add(Hash& hash, const command::ParameterView& parameter) {
+  hash.add(parameter.name);
+  hash.add(static_cast<std::uint64_t>(parameter.kind));
+  switch (parameter.kind) {
     case pb::Value::kInteger:
-      return hash.add(static_cast<std::uint64_t>(value.integer()));
+      return hash.add(static_cast<std::uint64_t>(parameter.integer));
     case pb::Value::kReal:
-      return hash.add(std::bit_cast<std::uint64_t>(value.real()));
+      return hash.add(std::bit_cast<std::uint64_t>(parameter.real));
     case pb::Value::kText:
-      return hash.add(std::string_view(value.text()));
     case pb::Value::kBlob:
-      return hash.add(std::string_view(value.blob()));
+      return hash.add(parameter.bytes);
     case pb::Value::KIND_NOT_SET:
       return;
   }
 }
 
 // Named ones sorted: libraries write the members of an object in any order.
-void add(Hash& hash, const google::protobuf::RepeatedPtrField<pb::Parameter>& parameters) {
-  std::vector<const pb::Parameter*> sorted;
-  for (const pb::Parameter& parameter : parameters) sorted.push_back(&parameter);
-  std::ranges::stable_sort(sorted, {}, [](const pb::Parameter* one) -> const std::string& { return one->name(); });
-  hash.add(static_cast<std::uint64_t>(sorted.size()));
-  for (const pb::Parameter* parameter : sorted) {
-    hash.add(std::string_view(parameter->name()));
-    add(hash, parameter->value());
+void add(Hash& hash, std::span<const command::ParameterView> parameters) {
+  std::vector<command::ParameterView> sorted;
+  if (!std::ranges::is_sorted(parameters, {}, &command::ParameterView::name)) {
+    sorted.assign(parameters.begin(), parameters.end());
+    std::ranges::stable_sort(sorted, {}, &command::ParameterView::name);
+    parameters = sorted;
   }
+  hash.add(static_cast<std::uint64_t>(parameters.size()));
+  for (const command::ParameterView& parameter : parameters) add(hash, parameter);
 }
 
 }  // namespace

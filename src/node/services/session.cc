@@ -92,6 +92,10 @@ std::optional<std::string> why_unknowable(const session::Outcome& outcome) {
   return !outcome.bytes && error && command::is_stale(error->message) ? std::optional(error->message) : std::nullopt;
 }
 
+bool has_parameters(const pb::Statement& text) {
+  return !text.parameters().empty() || !text.packed_parameters().empty();
+}
+
 // The statements of a request, with where each came from.
 struct Script {
   struct Origin {
@@ -105,33 +109,35 @@ struct Script {
   session::Nesting nesting;
   MemoryBudget::Reservation memory{process_budget(), MemoryBudget::Use::Transaction};
 
-  void add(std::string_view sql, int text, const session::Parameters* parameters) {
-    const bool merging = merges && (parameters == nullptr || parameters->empty());
+  void add(std::string_view sql, int text) {
+    const pb::Statement& source = text < 0 ? pb::Statement::default_instance() : texts.statements(text);
+    const bool merging = merges && !has_parameters(source);
     for (session::Statement& statement : merging ? session::split_merging_inserts(sql, nesting) : session::split(sql)) {
-      statement.parameters = parameters;
+      statement.parameters = &source.parameters();
+      statement.packed_parameters = source.packed_parameters();
       origins.push_back({.text = text, .offset = static_cast<std::size_t>(statement.facts.text.data() - sql.data())});
       statements.push_back(std::move(statement));
     }
   }
 };
 
-Result<> read_script(http::Request& request, bool transaction, Script& script) {
+Result<> read_script(http::Request& request, bool transaction, http::Packing packing, Script& script) {
   if (request.content_type.starts_with("text/plain")) {
     script.texts.add_statements()->set_sql(std::move(request.body));
   } else if (!request.body.empty()) {
-    RQ_CHECK(http::parse_all_statements(request.body, script.texts));
+    RQ_CHECK(http::parse_all_statements(request.body, script.texts, packing));
   }
-  if (transaction) script.add("BEGIN", -1, nullptr);
+  if (transaction) script.add("BEGIN", -1);
   for (int i = 0; i < script.texts.statements_size(); ++i) {
     const pb::Statement& text = script.texts.statements(i);
     if (!script.merges) RQ_CHECK(session::reserve_for_script(text.sql(), script.memory));
     const std::size_t before = script.statements.size();
-    script.add(text.sql(), i, &text.parameters());
-    if (!text.parameters().empty() && script.statements.size() - before > 1)
+    script.add(text.sql(), i);
+    if (has_parameters(text) && script.statements.size() - before > 1)
       return fail(Errc::BadRequest, "element " + std::to_string(i) +
                                         " has parameters and several statements: send each with its own parameters");
   }
-  if (transaction) script.add("COMMIT", -1, nullptr);
+  if (transaction) script.add("COMMIT", -1);
   return {};
 }
 
@@ -212,7 +218,8 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
   void start() {
     const Result<OnError> on_error = read_on_error(parameters_);
     script_.merges = parameters_.brief && on_error && *on_error == OnError::Rollback;
-    const Result<> read = on_error ? read_script(exchange_->request, parameters_.transaction, script_)
+    const auto packing = around_.node.supports_packed_parameters() ? http::Packing::Parameters : http::Packing::None;
+    const Result<> read = on_error ? read_script(exchange_->request, parameters_.transaction, packing, script_)
                                    : fail(on_error.error());
     if (!read && read.error().code == Errc::Busy) return around_.api.respond_busy(*exchange_, read.error().text());
     if (!read)

@@ -1,10 +1,13 @@
-// Packed parameters: the compact form of a bulk request (docs/formats/command.md#packed-parameters).
+// Packed parameters: the serialized form of a statement's parameters (docs/formats/command.md#packed-parameters).
 //
-// A parsed parameter takes about 100 bytes, however short its value. A request with too many for the memory budget
-// keeps them serialized, and only the statement that is running has them parsed. Pure.
+// A parsed pb::Parameter takes two allocations and about 100 bytes, however short its value, and a request is copied
+// several times on its way to the log. Packed parameters are one string, and are bound where they are. Pure.
 #pragma once
 
-#include <memory>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
 
 #include "command/command.pb.h"
 
@@ -12,30 +15,31 @@ namespace rq::command {
 
 using Parameters = google::protobuf::RepeatedPtrField<pb::Parameter>;
 
-inline void pack_parameters(pb::Statement& statement) {
-  if (statement.parameters().empty()) return;
-  pb::Statement holder;
-  holder.mutable_parameters()->Swap(statement.mutable_parameters());
-  statement.set_packed_parameters(holder.SerializeAsString());
-}
+// A parameter in either form. It does not own its name and bytes.
+struct ParameterView {
+  pb::Value::KindCase kind = pb::Value::KIND_NOT_SET;  // NULL
+  std::int64_t integer = 0;
+  double real = 0;
+  std::string_view bytes;  // of a text or BLOB
+  std::string_view name;   // empty: positional
+};
+
+ParameterView view_of(const pb::Parameter& parameter);
+void assign(pb::Parameter& to, const ParameterView& from);
+void append_packed(std::string& packed, const ParameterView& parameter);
 
 // The parameters of a statement in either form. The constructor's argument must outlive it.
 class ParameterList {
  public:
-  explicit ParameterList(const Parameters& parameters) : list_(&parameters) {}
-  explicit ParameterList(const pb::Statement& statement) : list_(&statement.parameters()) {
-    if (statement.packed_parameters().empty()) return;
-    holder_ = std::make_unique<pb::Statement>();
-    malformed_ = !holder_->ParseFromString(statement.packed_parameters());
-    list_ = &holder_->parameters();
-  }
+  explicit ParameterList(const Parameters& parameters);
+  explicit ParameterList(const pb::Statement& statement);
 
-  [[nodiscard]] const Parameters& get() const { return *list_; }
+  [[nodiscard]] const std::vector<ParameterView>& get() const { return list_; }
+  // The packed form is not as append_packed() or protobuf writes it.
   [[nodiscard]] bool malformed() const { return malformed_; }
 
  private:
-  std::unique_ptr<pb::Statement> holder_;
-  const Parameters* list_;
+  std::vector<ParameterView> list_;
   bool malformed_ = false;
 };
 

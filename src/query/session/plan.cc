@@ -98,6 +98,7 @@ void add(Step& step, const State& state, Statements statements) {
     added.set_sql(text_of(state, statement, step.mode != Mode::Autocommit));
     if (statement.locking != Locking::None) step.request.mutable_session()->set_locks(true);
     if (statement.parameters != nullptr) *added.mutable_parameters() = *statement.parameters;
+    if (!statement.packed_parameters.empty()) added.mutable_packed_parameters()->assign(statement.packed_parameters);
   }
 }
 

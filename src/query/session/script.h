@@ -40,6 +40,7 @@ struct Statement {
   Locking locking = Locking::None;
   std::string savepoint;                   // of Savepoint, Release and RollbackTo
   const Parameters* parameters = nullptr;  // null: none
+  std::string_view packed_parameters;      // in their place
   // PRAGMA foreign_keys at the start of a transaction applies to that transaction, although SQLite would ignore it.
   // For clients that send BEGIN themselves, so that their user cannot put anything before it.
   bool may_switch_foreign_keys = false;

@@ -115,6 +115,7 @@ Statement& Statement::operator=(Statement&& other) noexcept {
   handle_ = std::exchange(other.handle_, nullptr);
   tail_ = std::exchange(other.tail_, {});
   plain_ = other.plain_;
+  keeps_integers_ = other.keeps_integers_;
   return *this;
 }
 
@@ -123,7 +124,10 @@ Statement::~Statement() { give_back(); }
 void Statement::give_back() noexcept {
   if (entry_ == nullptr) return;
   sqlite3_reset(handle_);
-  sqlite3_clear_bindings(handle_);
+  if (keeps_integers_)
+    rq_clear_bindings_but_integers(handle_);
+  else
+    sqlite3_clear_bindings(handle_);
   entry_->on_loan = false;
   if (!entry_->kept) delete entry_;
   entry_ = nullptr;

@@ -76,6 +76,8 @@ class Statement {
   int step() { return plain_ ? sqlite3_step(handle_) : step_with_additions(); }
   std::string_view text(int column) const;  // of the current row, until the next step; empty for NULL
   void reset() { sqlite3_reset(handle_); }  // error codes of the last step are repeated by SQLite: ignored
+  // Its integers stay bound in the cache, which saves recompiling. Every user of this SQL must bind all variables.
+  void keep_integers() { keeps_integers_ = true; }
 
   std::shared_ptr<ColumnPlan>& plan();  // for the result writer
 
@@ -89,6 +91,7 @@ class Statement {
   sqlite3_stmt* handle_ = nullptr;
   std::string_view tail_;
   bool plain_ = true;  // SQLite runs it without our help
+  bool keeps_integers_ = false;
 };
 
 // What the statement caches of several connections may take together. Below the share each keeps its own, whatever the

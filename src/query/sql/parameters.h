@@ -5,8 +5,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string_view>
 #include <unordered_map>
+#include <vector>
 
 #include "base/result.h"
 #include "command/packed_parameters.h"
@@ -25,7 +27,6 @@ enum class Missing : std::uint8_t { Null, Error };
 class ParameterFeed {
  public:
   ParameterFeed(const Parameters& parameters, Missing missing) : source_(parameters), missing_(missing) {}
-  // The feed owns the list if the parameters are packed, so it must outlive the Statements too.
   ParameterFeed(const pb::Statement& text, Missing missing) : source_(text), missing_(missing) {}
 
   // `name "NAME" does not begin with a letter`. Call once, before the first bind.
@@ -33,15 +34,14 @@ class ParameterFeed {
   // `not enough args to execute query: want N got M`; also SQLite's own errors (value too big).
   Result<> bind(Statement& statement);
   int taken() const { return taken_; }  // places of the list, by the statements so far
-  const Parameters& list() const { return list_; }
 
  private:
-  using Named = std::unordered_map<std::string_view, const pb::Value*>;
+  using Named = std::unordered_map<std::string_view, const command::ParameterView*>;
   const Named& named();
-  Result<> bind_named(Statement& statement);
+  Result<> bind_with_names(Statement& statement, std::span<const command::ParameterView> next);
 
   const command::ParameterList source_;
-  const Parameters& list_ = source_.get();
+  const std::vector<command::ParameterView>& list_ = source_.get();
   Missing missing_;
   int taken_ = 0;
   std::optional<Named> named_;  // found out when it is needed first

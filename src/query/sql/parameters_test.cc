@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <limits>
+#include <random>
 #include <string>
 #include <vector>
 
@@ -15,6 +16,12 @@ pb::Parameter text(std::string_view value, std::string_view name = {}) {
   pb::Parameter parameter;
   parameter.set_name(std::string(name));
   parameter.mutable_value()->set_text(std::string(value));
+  return parameter;
+}
+
+pb::Parameter integer_of(std::int64_t value, std::string_view name = {}) {
+  pb::Parameter parameter = text("", name);
+  parameter.mutable_value()->set_integer(value);
   return parameter;
 }
 
@@ -123,6 +130,64 @@ TEST_F(Binding, KeepsTypes) {
 TEST_F(Binding, IsForgottenWhenTheStatementGoesBack) {
   EXPECT_EQ(bound("SELECT ?", {text("a")}), "a|");
   EXPECT_EQ(bound("SELECT ?", {}, Missing::Null), "NULL|");
+  EXPECT_EQ(bound("SELECT ?", {integer_of(7)}), "7|");
+  EXPECT_EQ(bound("SELECT ?", {}, Missing::Null), "NULL|");
+  EXPECT_EQ(bound("SELECT :a, :b", {integer_of(1, "a"), integer_of(2, "b")}), "1|2|");
+  EXPECT_EQ(bound("SELECT :a, :b", {integer_of(3, "b"), integer_of(4, "c")}), "NULL|3|");
+}
+
+class Plans : public Binding {
+ protected:
+  void SetUp() override {
+    for (const char* sql : {"CREATE TABLE t(id INTEGER PRIMARY KEY, a, b, c TEXT)",
+                            "CREATE INDEX partial ON t(c) WHERE a = 2 AND b = 3",
+                            "CREATE INDEX by_c ON t(c COLLATE NOCASE)",
+                            "WITH r(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM r LIMIT 200) "
+                            "INSERT INTO t SELECT i, i % 5, i / 5 % 5, char(97 + i % 7) || i FROM r"})
+      ASSERT_TRUE(connection_->run(sql));
+  }
+
+  std::string ids(std::string_view sql, const std::vector<pb::Parameter>& given, Connection::Reuse reuse) {
+    const Parameters list(given.begin(), given.end());
+    ParameterFeed feed(list, Missing::Error);
+    Statement statement = *connection_->prepare(sql, reuse);
+    EXPECT_TRUE(feed.bind(statement));
+    std::string out;
+    while (statement.step() == SQLITE_ROW) out.append(statement.text(0)).append(",");
+    recompiled_ += sqlite3_stmt_status(statement.handle(), SQLITE_STMTSTATUS_REPREPARE, 1);
+    return out;
+  }
+
+  int recompiled_ = 0;
+};
+
+TEST_F(Plans, SurviveValuesThatTheyDoNotDependOn) {
+  for (std::int64_t i = 0; i < 50; ++i)
+    ids("SELECT id FROM t WHERE a = ? AND b = ? AND +c = ? AND id > 5 LIMIT ?",
+        {integer_of(1), integer_of(3), text(std::to_string(i)), integer_of(20)}, Connection::Reuse::Cached);
+  EXPECT_EQ(recompiled_, 1);
+}
+
+TEST_F(Plans, AreThoseOfAFreshStatement) {
+  std::mt19937_64 rng(1);
+  const auto value = [&rng](const pb::Parameter& last) {
+    const std::uint64_t kind = rng() % 16;
+    if (kind < 8) return last;
+    if (kind == 8) return pb::Parameter();
+    return kind == 9 ? text(std::string(1, static_cast<char>('a' + rng() % 7)) + "%")
+                     : integer_of(static_cast<std::int64_t>(rng() % 5));
+  };
+  for (const char* sql : {"SELECT id FROM t WHERE a = ?1 AND b = ?2 AND id <> ?3 ORDER BY c",
+                          "SELECT id FROM t WHERE a = ?1 AND b = ?2 ORDER BY c LIMIT ?3",
+                          "SELECT id FROM t WHERE c LIKE ?1 OR (a = ?2 AND b = ?3)",
+                          "SELECT id FROM t WHERE c LIKE ?1 AND a IS NOT ?2 AND b IS NOT ?3",
+                          "SELECT x.id FROM t x JOIN t y ON x.a = y.b WHERE x.b = ?1 AND y.a = ?2 LIMIT ?3"}) {
+    std::vector<pb::Parameter> given(3, integer_of(4));
+    for (int i = 0; i < 1000; ++i) {
+      for (pb::Parameter& parameter : given) parameter = value(parameter);
+      ASSERT_EQ(ids(sql, given, Connection::Reuse::Cached), ids(sql, given, Connection::Reuse::Fresh)) << sql << i;
+    }
+  }
 }
 
 }  // namespace

@@ -74,6 +74,10 @@ void rq_reload_schema(sqlite3* db);
 /* The variables of a statement that have names: those with their first character, and the places. */
 void rq_each_name(sqlite3_stmt* statement, void (*see)(void* context, int place, const char* name), void* context);
 
+/* As sqlite3_clear_bindings(), but integers stay bound, so that the plan survives the next ones if it fits them too.
+** Whoever runs the statement next must bind every variable. */
+void rq_clear_bindings_but_integers(sqlite3_stmt* statement);
+
 /* What last_insert_rowid(), changes() and total_changes() say. */
 void rq_set_counters(sqlite3* db, sqlite3_int64 last_insert_rowid, sqlite3_int64 changes, sqlite3_int64 total_changes);
 

@@ -81,3 +81,16 @@ int rq_returns_new_key(sqlite3_stmt* statement) {
   }
   return 0;
 }
+
+/* As vdbeUnbind(), which would also clear the connection's error. */
+void rq_clear_bindings_but_integers(sqlite3_stmt* statement) {
+  Vdbe* const vdbe = (Vdbe*)statement;
+  for (int i = 0; i < vdbe->nVar; ++i) {
+    Mem* const variable = &vdbe->aVar[i];
+    if (variable->flags == MEM_Int || variable->flags == MEM_Null) continue;
+    const u32 bit = (u32)1 << MIN(i, 31);
+    if (vdbe->expmask & ~vdbe->smimask & bit) vdbe->expired = 1;
+    sqlite3VdbeMemRelease(variable);
+    variable->flags = MEM_Null;
+  }
+}

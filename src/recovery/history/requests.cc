@@ -12,20 +12,20 @@
 namespace rq::history {
 namespace {
 
-void append_value(std::string& out, const pb::Value& value) {
-  switch (value.kind_case()) {
+void append_value(std::string& out, const command::ParameterView& value) {
+  switch (value.kind) {
     case pb::Value::kInteger:
-      out += std::to_string(value.integer());
+      out += std::to_string(value.integer);
       return;
     case pb::Value::kReal:
-      if (!std::isinf(value.real())) return append_json_double(out, value.real());
-      out += value.real() < 0 ? "-9e999" : "9e999";
+      if (!std::isinf(value.real)) return append_json_double(out, value.real);
+      out += value.real < 0 ? "-9e999" : "9e999";
       return;
     case pb::Value::kText:
-      return append_json_string(out, value.text());
+      return append_json_string(out, value.bytes);
     case pb::Value::kBlob:
       out += R"({"base64":")";
-      append_base64(out, value.blob());
+      append_base64(out, value.bytes);
       out += "\"}";
       return;
     case pb::Value::KIND_NOT_SET:
@@ -36,28 +36,28 @@ void append_value(std::string& out, const pb::Value& value) {
 // An array, or an object if some have names; the others are then named by their number.
 std::string parameters_json(const pb::Statement& statement) {
   const command::ParameterList parameters(statement);
-  const bool named = std::ranges::any_of(parameters.get(), [](const auto& one) { return !one.name().empty(); });
+  const bool named = std::ranges::any_of(parameters.get(), [](const auto& one) { return !one.name.empty(); });
   std::string out = named ? "{" : "[";
-  for (int i = 0; i < parameters.get().size(); ++i) {
-    const pb::Parameter& parameter = parameters.get()[i];
+  for (std::size_t i = 0; i < parameters.get().size(); ++i) {
+    const command::ParameterView& parameter = parameters.get()[i];
     if (i > 0) out += ',';
     if (named) {
-      append_json_string(out, parameter.name().empty() ? std::to_string(i + 1) : parameter.name());
+      append_json_string(out, parameter.name.empty() ? std::to_string(i + 1) : parameter.name);
       out += ':';
     }
-    append_value(out, parameter.value());
+    append_value(out, parameter);
   }
   return out + (named ? "}" : "]");
 }
 
-std::string literal(const pb::Value& value) {
+std::string literal(const command::ParameterView& value) {
   std::string out;
-  if (value.has_text()) {
-    for (const char c : value.text()) out.append(c == '\'' ? 2 : 1, c);
+  if (value.kind == pb::Value::kText) {
+    for (const char c : value.bytes) out.append(c == '\'' ? 2 : 1, c);
     return "'" + out + "'";
   }
-  if (value.has_blob()) return "x'" + hex_of(value.blob()) + "'";
-  if (value.kind_case() == pb::Value::KIND_NOT_SET) return "NULL";
+  if (value.kind == pb::Value::kBlob) return "x'" + hex_of(value.bytes) + "'";
+  if (value.kind == pb::Value::KIND_NOT_SET) return "NULL";
   append_value(out, value);
   return out;
 }
@@ -119,9 +119,9 @@ std::string to_text(const pb::Statement& statement) {
   std::string text = statement.sql();
   const char* separator = "  -- ";
   const command::ParameterList parameters(statement);
-  for (const pb::Parameter& parameter : parameters.get()) {
+  for (const command::ParameterView& parameter : parameters.get()) {
     text += std::exchange(separator, ", ");
-    text += (parameter.name().empty() ? "" : parameter.name() + " = ") + literal(parameter.value());
+    text += (parameter.name.empty() ? "" : std::string(parameter.name) + " = ") + literal(parameter);
   }
   return printable(text);
 }

@@ -337,7 +337,7 @@ Result<RequestRun::Went> RequestRun::run_setting() {
     return Went::Failed;
   }
   if (open_ != nullptr && lasts_) {
-    open_->add(writer_, UnitSteps::Kind::Setting, statement_->sql(), statement_->parameters(), 0, 0);
+    open_->add(writer_, UnitSteps::Kind::Setting, statement_->sql(), *statement_, 0, 0);
     open_->mark_as_setting(setting);
   }
   if (render_ && !wrote_) results_.nothing(watch_);
@@ -932,7 +932,7 @@ void RequestRun::remember(const Piece& piece, std::string_view rest, const sql::
                     : (piece.marks & Guard::kSetting) != 0 ? UnitSteps::Kind::Setting
                                                            : UnitSteps::Kind::Done;
   open_->add(writer_, kind, rest.substr(0, static_cast<std::size_t>(piece.statement.tail().data() - rest.data())),
-             feed.list(), first_place, feed.taken() - first_place);
+             *statement_, first_place, feed.taken() - first_place);
 }
 
 // --- answers

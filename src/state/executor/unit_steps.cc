@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "command/counters.h"
+#include "command/packed_parameters.h"
 #include "command/unit_parts.h"
 #include "executor/random.h"
 #include "executor/settings.h"
@@ -19,11 +20,14 @@ constexpr int kStepsPerPart = 1000;
 constexpr std::size_t kBytesPerPart = 1U << 20;
 
 // Those of one statement among several: as many places as it took, and all names.
-void put(const sql::Parameters& all, int from, int count, pb::Statement& to) {
-  for (int i = 0; i < all.size(); ++i)
-    if (i >= from && i < from + count) *to.add_parameters() = all.Get(i);
-  for (int i = 0; i < all.size(); ++i)
-    if ((i < from || i >= from + count) && !all.Get(i).name().empty()) *to.add_parameters() = all.Get(i);
+void put(const pb::Statement& text, int from, int count, pb::Statement& to) {
+  const command::ParameterList list(text);
+  const std::vector<command::ParameterView>& all = list.get();
+  if (count == std::ssize(all) && !text.packed_parameters().empty())
+    return to.set_packed_parameters(text.packed_parameters());
+  for (int i = from; i < from + count; ++i) command::assign(*to.add_parameters(), all.at(i));
+  for (int i = 0; i < std::ssize(all); ++i)
+    if ((i < from || i >= from + count) && !all[i].name.empty()) command::assign(*to.add_parameters(), all[i]);
 }
 
 }  // namespace
@@ -59,14 +63,13 @@ void UnitSteps::begin_statement(Writer& writer, std::uint32_t number) {
   before_ = counters_of(writer);
 }
 
-void UnitSteps::add(Writer& writer, Kind kind, std::string_view sql, const sql::Parameters& parameters, int from,
-                    int count) {
+void UnitSteps::add(Writer& writer, Kind kind, std::string_view sql, const pb::Statement& text, int from, int count) {
   const bool is_full = latest_.statements_size() >= kStepsPerPart || latest_bytes_ >= kBytesPerPart;
   if (is_full && apply_rules(writer.settings()) >= kUnitParts) compress_latest();
   is_setting_.push_back(kind == Kind::Setting && has_only_settings(sql));  // PRAGMA optimize writes
   pb::Statement& statement = *latest_.add_statements();
   statement.set_sql(std::string(sql));
-  put(parameters, from, count, statement);
+  put(text, from, count, statement);
   latest_bytes_ += statement.ByteSizeLong();
   pb::Unit::Step& step = *latest_.mutable_unit()->add_steps();
   step.set_wall_ms(wall_ms_);

@@ -14,7 +14,6 @@
 #include "command/command.pb.h"
 #include "executor/rebuild.h"
 #include "executor/writer.h"
-#include "sql/parameters.h"
 #include "sql/reader.h"
 
 namespace rq::executor {
@@ -33,8 +32,8 @@ class UnitSteps {
   bool is_setting() const { return setting_; }
   // Its statement of this number (from 0) is about to run: with random numbers of its own.
   void begin_statement(Writer& writer, std::uint32_t number);
-  // It has run, and is to run again. `parameters`: those of its text, of which it took `count` places from `from` on.
-  void add(Writer& writer, Kind kind, std::string_view sql, const sql::Parameters& parameters, int from, int count);
+  // It has run, and is to run again. `sql` is a part of `text`, and took `count` of its parameters from `from` on.
+  void add(Writer& writer, Kind kind, std::string_view sql, const pb::Statement& text, int from, int count);
   void mark_as_setting(const pb::Statement::Setting& setting);  // the one that was added last
 
   // Statements that the unit omits can leave their schema or statistics in SQLite's memory, and so decide which rows a
