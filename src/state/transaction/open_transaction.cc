@@ -50,7 +50,7 @@ constexpr const char* kNoMemory = "too many transactions are open for the leader
 
 // Of a transaction whose statements may run on a network thread.
 constexpr int kShortRequestStatements = 16;
-constexpr std::size_t kShortTransactionTexts = 64;
+constexpr std::size_t kShortTransactionTexts = 512, kShortTransactionBytes = 512U << 10;
 
 Error disconnected() {
   return command::rolled_back(Cause::Disconnect, "the transaction was rolled back: its client disconnected");
@@ -177,7 +177,8 @@ bool OpenTransaction::run(const std::shared_ptr<TransactionCall>& call) {
   }
   const bool is_read_only = machine_.mode() == Mode::ReadOnly;
   is_short_ = is_short_ && !is_read_only && request.statements_size() <= kShortRequestStatements &&
-              request.ByteSizeLong() <= sql::kShortBytes && workspace_.statements() < kShortTransactionTexts;
+              request.ByteSizeLong() <= sql::kShortBytes && workspace_.statements() < kShortTransactionTexts &&
+              (view == nullptr || view->text_bytes() < kShortTransactionBytes);
   const bool stays = call->reads_here && (is_short_ || (is_read_only && view == nullptr && !rows_));
   thread_ = stays ? Thread::Network : Thread::Other;
   machine_.request(workspace_.statements());
