@@ -74,6 +74,8 @@ class StateMachine {
   virtual Result<> skip(Index index, Term term) = 0;
   // No more committed entries wait: a chance to flush what apply() left for batches.
   virtual void idle() {}
+  // The last entry whose waiters have their results, if apply() goes on working after that. Any thread.
+  virtual Index acknowledged_index() const { return {}; }
 
   // Holds the present state fast; cheap, no copy. It stays readable beside apply() until release().
   virtual Result<MachineSnapshot> snapshot() = 0;

@@ -8,6 +8,7 @@
 // snapshot are fed by Feeding.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <deque>
 #include <functional>
@@ -123,8 +124,12 @@ class Driver {
   bool is_routine(const raft::Message& message) const;
   static bool is_routine(const Proposal& proposal);
 
-  // The state machine stands at `index`, and has answered all up to there. To be said before run().
-  void applied(Index index) { pace_.applied(applied_ = index, clock_.now()); }
+  // The state machine stands at `index`, and has answered all up to there, or up to `acknowledged`. To be said before
+  // propose() and run(): a client's next write must not wait for that same client.
+  void applied(Index index, Index acknowledged = {}) {
+    applied_ = index;
+    pace_.applied(std::max(index, acknowledged), clock_.now());
+  }
   // Runs the clock and everything that waits; call after any batch of inputs and at next_deadline().
   void run(SteadyTime now);
   SteadyTime next_deadline() const;

@@ -60,6 +60,18 @@ TEST_F(DriverTest, TheNextGroupWaitsForTheClientsOfTheLastButNotForLong) {
   EXPECT_EQ(driver.next_deadline(), clock.now() + timing.tick);
 }
 
+// A checkpoint can follow the response, before the entry counts as applied.
+TEST_F(DriverTest, ALoneClientDoesNotWaitForItsOwnAcknowledgedWrite) {
+  lead();
+  propose("a");
+  run();
+  synced();
+  driver.applied(Index{1}, Index{UINT64_MAX});
+  propose("b");
+  run();
+  EXPECT_EQ(outputs.persisted.size(), 2u);
+}
+
 TEST_F(DriverTest, AProposalThatMustStandAloneGetsAnEntryOfItsOwn) {
   lead();
   propose("a");

@@ -282,7 +282,7 @@ void Replica::run_raft() {
 // `now`: of a substitute, which must not reach the next tick.
 void Replica::drive(std::vector<RaftInput>& inputs, std::optional<SteadyTime> now) {
   const log::NonBlocking non_blocking;  // a leader that misses its heartbeats must step down
-  driver_->applied(applied());
+  driver_->applied(applied(), machine_.acknowledged_index());
   for (RaftInput& input : inputs) handle(input);
   driver_->run(now ? *now : clock_.now());
   publish();

@@ -150,7 +150,7 @@ class Executor : public raft::StateMachine {
   virtual Status status() const = 0;
   virtual SteadyTime replayable_unit_at() const = 0;  // when pb::Unit::replayable was last applied; never blocks
   // The last entry whose waiters have been given their results; it is set before the first of them runs. Any thread.
-  virtual Index acknowledged_index() const = 0;
+  Index acknowledged_index() const override = 0;
   // A sync of the database's files failed: what is read may be old, nothing is applied, and only another open goes on.
   // Any thread.
   virtual bool stopped() const = 0;

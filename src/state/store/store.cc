@@ -93,6 +93,7 @@ class Store::ObservedExecutor final : public raft::StateMachine {
     return {};
   }
   void idle() override { executor_.idle(); }
+  Index acknowledged_index() const override { return executor_.acknowledged_index(); }
   Result<raft::MachineSnapshot> snapshot() override {
     RQ_TRY(raft::MachineSnapshot held, executor_.snapshot());
     held.copied_from = store_.integrity_->copy_of();
