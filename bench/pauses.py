@@ -13,7 +13,7 @@ from stand import Stand
 from tpcb import outcome_of, query
 
 GROUP = "pauses"
-RATE, WRITES = 400, 20_000  # per second, and in each run
+RATE, WRITES = 200, 12_000  # per second, which two slow cores sustain, and in each run
 TABLE = "CREATE TABLE IF NOT EXISTS arrival(number integer, note text)"
 COUNT = "SELECT count(*) FROM arrival"
 

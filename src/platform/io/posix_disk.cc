@@ -22,6 +22,7 @@ namespace {
 
 // Linux caches a file in units as large as the writes that made it, and each later small sync walks a whole unit.
 constexpr std::size_t kZeroChunk = 32u << 10;
+constexpr std::uint64_t kPacedBytes = 8 * kZeroChunk;
 constexpr int kPiecesMax = 64;  // of one pwritev
 constexpr std::uint64_t kWriteOutBytes = 8u << 20;
 
@@ -120,6 +121,7 @@ class PosixFile final : public File {
       const std::size_t chunk = static_cast<std::size_t>(std::min<std::uint64_t>(size - at, zeros.size()));
       RQ_CHECK(write_at(at, std::string_view(zeros).substr(0, chunk)));
       at += chunk;
+      if (at % kPacedBytes == 0) RQ_CHECK(pace_writes());
     }
     return {};
   }
@@ -137,6 +139,14 @@ class PosixFile final : public File {
   }
 
  private:
+  // Keeps the disk's queue short, so that the syncs of other files do not wait behind this one's. The next sync
+  // would not report an error again.
+  Result<> pace_writes() {
+    if (::sync_file_range(fd_, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0) return {};
+    const bool is_unavailable = errno == ENOSYS || errno == EPERM || errno == EINVAL || errno == EOPNOTSUPP;
+    return is_unavailable ? Result<>() : failed("sync", path_);
+  }
+
   // A long file that is written from front to back reaches the disk while more of it comes: else all of it would wait
   // for the sync. A hint: what goes wrong is told by the sync.
   void write_out(std::uint64_t begin, std::uint64_t end) {

@@ -103,6 +103,7 @@ static float with_nan_of_x86(float result, float x, float y) {
 #include "faults.inc"
 #include "searches.inc"
 #include "read_locks.inc"
+#include "writeback.inc"
 
 static void take_the_place(const char* name, int arguments, void (*ours)(sqlite3_context*, int, sqlite3_value**)) {
   FuncDef* function = original_sqlite3FunctionSearch(SQLITE_FUNC_HASH(name[0], sqlite3Strlen30(name)), name);

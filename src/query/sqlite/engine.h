@@ -24,7 +24,9 @@
 ** 12. A short read locks and unlocks a file, which takes a tenth of its time. A server keeps these locks.
 ** 13. Temporary objects must leave nothing in a connection that all clients share.
 ** 14. Our own table must not appear in lists of tables.
-** 15. The authorizer does not report every table that a statement reads. */
+** 15. The authorizer does not report every table that a statement reads.
+** 16. A statement whose plan may depend on a variable is compiled again after each sqlite3_clear_bindings().
+** 17. A sync of many megabytes delays the syncs of the Raft log on the same disk. */
 #ifndef RQ_SQLITE_ENGINE_H
 #define RQ_SQLITE_ENGINE_H
 
@@ -182,6 +184,11 @@ int rq_is_shadow_table_of(sqlite3* db, const char* owner, const char* name);
 ** they can't set marks of their own, so that one that reads for long may hold up checkpoints a little earlier. For a
 ** process whose database nobody else writes. Before the first connection; a second call does nothing. */
 void rq_keep_read_locks(void);
+
+/* Starts to write the dirty pages in the first `bytes` of the file (0: all) to the disk, if it is of the unix VFS.
+** That makes nothing durable. With `waits`, it first waits for the pages that are being written. An error is then that
+** of a failed sync, which the next sync would no longer report. */
+int rq_start_writeback(sqlite3_file* file, sqlite3_int64 bytes, int waits);
 
 /* How much memory one statement of a connection may take to compile (compile_memory.inc). A statement that exceeds it
 ** fails with SQLITE_ERROR. Call it between statements. */

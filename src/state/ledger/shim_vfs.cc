@@ -7,8 +7,10 @@
 //      wrote them. A page that came first is pending until the next call on the WAL.
 #include "ledger/shim_vfs.h"
 
+#include <engine.h>
 #include <sys/mman.h>
 
+#include <algorithm>
 #include <atomic>
 #include <cstring>
 #include <map>
@@ -29,6 +31,9 @@ constexpr std::size_t kWriteBytesMax = 0x1f000;           // SQLite's unix VFS d
 constexpr std::int64_t kJulianEpochMs = 210866760000000;  // 1970-01-01 in SQLite's Julian milliseconds
 constexpr int kWriteLock = 0;                             // slots of the WAL's shm locks (fileformat2/walformat)
 constexpr int kCheckpointLock = 1;
+// A sync of the Raft log waits behind so much. A checkpoint waits for each piece, so a large one has larger pieces.
+constexpr std::uint64_t kWritebackBytes = 256u << 10, kWritebacksPerCheckpoint = 64;
+constexpr std::uint64_t kSystemPageBytes = 4096;
 constexpr const char* kStopped = "the database's WAL is not writable after a failed sync";
 
 class Shim;
@@ -45,6 +50,7 @@ struct ShimFile {
   Role role;
   bool holds[2];  // inside share of the write and checkpoint locks (Role::Database)
   sqlite3_file* base;
+  std::uint64_t dirty_bytes;  // written since its writeback was last started
 };
 
 ShimFile* of(sqlite3_file* file) { return reinterpret_cast<ShimFile*>(file); }
@@ -84,6 +90,7 @@ class Shim final : public ShimVfs {
   int wal_write(ShimFile* file, const char* bytes, int size, sqlite3_int64 at);
   int wal_sync(ShimFile* file, int flags);
   int sync_written(ShimFile* file, int flags);
+  int database_write(ShimFile* file, const void* bytes, int size, sqlite3_int64 at);
   int database_sync(ShimFile* file, int flags);
   int flush(ShimFile* file);
   int begin_epoch(Salts salts);
@@ -168,6 +175,7 @@ int file_read(sqlite3_file* file, void* out, int size, sqlite3_int64 at) {
 int file_write(sqlite3_file* file, const void* bytes, int size, sqlite3_int64 at) {
   ShimFile* self = of(file);
   if (self->role == Role::Wal) return self->shim->wal_write(self, static_cast<const char*>(bytes), size, at);
+  if (self->role == Role::Database) return self->shim->database_write(self, bytes, size, at);
   return self->shim->note(self->base->pMethods->xWrite(self->base, bytes, size, at), "write", self->role);
 }
 int file_truncate(sqlite3_file* file, sqlite3_int64 size) {
@@ -386,6 +394,12 @@ int Shim::write_through(ShimFile* file, std::string_view bytes, std::uint64_t at
     if (rc != SQLITE_OK) return note(rc, "write");
     bytes.remove_prefix(part.size());
     at += part.size();
+    file->dirty_bytes += part.size();
+  }
+  if (file->dirty_bytes >= kWritebackBytes && at >= kSystemPageBytes) {
+    file->dirty_bytes = 0;
+    // Without the last page, which the next commit changes: some file systems would make it wait for the disk.
+    (void)rq_start_writeback(file->base, static_cast<sqlite3_int64>(at - (at % kSystemPageBytes)), /*waits=*/0);
   }
   return SQLITE_OK;
 }
@@ -570,6 +584,16 @@ int Shim::sync_written(ShimFile* file, int flags) {
   }
   if (auto marked = ledger_->mark_durable(*point); !marked) return failed(marked.error());
   return SQLITE_OK;
+}
+
+int Shim::database_write(ShimFile* file, const void* bytes, int size, sqlite3_int64 at) {
+  if (const int rc = file->base->pMethods->xWrite(file->base, bytes, size, at); rc != SQLITE_OK)
+    return note(rc, "write");
+  file->dirty_bytes += static_cast<std::uint64_t>(size);
+  if (file->dirty_bytes < std::max(kWritebackBytes, wal_end_ / kWritebacksPerCheckpoint)) return SQLITE_OK;
+  file->dirty_bytes = 0;
+  const int rc = rq_start_writeback(file->base, 0, /*waits=*/1);
+  return rc == SQLITE_OK ? rc : stop({Errc::Io, std::string("database sync: ") + sqlite3_errstr(rc)});
 }
 
 // SQLite remembers the frames that earlier passes moved and doesn't move them again, but their pages may be among what

@@ -7,6 +7,7 @@
 //   - A WAL header with new salts (SQLite restarts its WAL): the ledger begins the epoch, durably, first.
 //     Likewise before the WAL is truncated to nothing, which only the apply thread may ask for.
 //   - xSync of the WAL: ledger, WAL, then the mark that checkpoints may follow. A failed sync is final.
+//   - The WAL and the pages of a checkpoint reach the disk in small pieces, so that their syncs have little to write.
 //   - xCurrentTimeInt64 answers the time that was set: the sealed time of the entry.
 //   - What a commit writes is hashed on its way (effect.h): the line carries the chain after it.
 //   - hold_locks(): takes the WAL's write and checkpoint locks for good; both connections of ours share them inside. So
