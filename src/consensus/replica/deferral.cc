@@ -10,6 +10,7 @@ namespace {
 constexpr std::chrono::milliseconds kDeferredFor{5};
 constexpr std::chrono::milliseconds kBusyWithin{20};  // a peer that was sent two messages within this time is busy
 constexpr std::chrono::milliseconds kPauseMin{10}, kPauseMax{1000};
+constexpr std::size_t kSteadyAppends = 16;  // more than a client writes before it reads from a follower, usually
 
 bool confirms_read(const raft::Message& message) {
   return message.type == raft::MessageType::Heartbeat && !message.context.empty();
@@ -26,7 +27,8 @@ void Deferral::filter(std::vector<raft::Message>& messages, std::size_t needed, 
   for (raft::Message& message : messages) {
     const bool spare = confirms_read(message) && enough && std::ranges::find(asked, message.to) == asked.end();
     const bool only_commits = message.type == raft::MessageType::Append && message.entries.empty();
-    if (defer(message, spare || (only_commits && more_writes), now)) continue;
+    const bool expects_writes = more_writes || peers_[message.to].close_appends >= kSteadyAppends;
+    if (defer(message, spare || (only_commits && expects_writes), now)) continue;
     if (&*kept != &message) *kept = std::move(message);
     ++kept;
   }
@@ -44,6 +46,8 @@ bool Deferral::defer(raft::Message& message, bool deferrable, SteadyTime now) {
     check_at_ = std::min(check_at_, now + kDeferredFor);
     return true;
   }
+  if (append && !message.entries.empty())
+    peer.close_appends = std::exchange(peer.appended, now) > now - kDeferredFor ? peer.close_appends + 1 : 0;
   const bool announces = append || message.type == raft::MessageType::Heartbeat;
   if (announces && peer.commit && message.commit >= peer.commit->message.commit) peer.commit.reset();
   peer.sent_before = std::exchange(peer.sent, now);

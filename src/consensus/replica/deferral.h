@@ -1,8 +1,8 @@
 // Deferral: keeps back messages of a busy leader that the next moment will probably make unnecessary.
 //
 // There are two kinds. An Append without entries only announces a commit, which the next Append does as well, if
-// another write is on its way. And the heartbeats of a ReadIndex round need to reach only a quorum. Either costs both
-// nodes as much as a small write does.
+// another write is on its way, or writes have been following each other closely. And the heartbeats of a ReadIndex
+// round need to reach only a quorum. Either costs both nodes as much as a small write does.
 //
 // A message that is still needed after 5 to 10 ms is sent, and then nothing is deferred for a while. Raft tolerates
 // late and lost messages, so safety does not depend on this class.
@@ -39,6 +39,8 @@ class Deferral {
   struct Peer {
     std::optional<Deferred> commit, heartbeat;
     SteadyTime sent = SteadyTime::min(), sent_before = SteadyTime::min();  // the last two messages
+    SteadyTime appended = SteadyTime::min();                               // the last one with entries
+    std::size_t close_appends = 0;  // in a row, each sooner after the one before than a message is deferred
   };
   bool defer(raft::Message& message, bool deferrable, SteadyTime now);
 

@@ -67,6 +67,21 @@ TEST_F(DeferralTest, TheCommitOfAnOccasionalWriteIsAnnouncedAtOnce) {
   }
 }
 
+TEST_F(DeferralTest, TheCommitsOfOneSteadyWriterAreAnnouncedByItsNextWrites) {
+  more_writes = false;
+  std::string announced;
+  for (std::uint64_t index = 1; index <= 100; ++index) {
+    EXPECT_EQ(send({write(2, index - 1)}), "2");
+    announced += send({commit(2, index)});
+    announced += wait(1ms);
+  }
+  EXPECT_EQ(announced.size(), 16U);
+  EXPECT_EQ(wait(10ms), "2");
+  EXPECT_EQ(wait(100ms), "");
+  EXPECT_EQ(send({write(2, 100)}), "2");
+  EXPECT_EQ(send({commit(2, 101)}), "2");
+}
+
 TEST_F(DeferralTest, TheNextWriteAnnouncesTheCommitOrElseItIsSentLate) {
   become_busy();
   EXPECT_EQ(send({commit(2, 1), commit(3, 1)}), "");
