@@ -9,8 +9,18 @@
 namespace rq::http {
 namespace {
 
+// Without decoding the values, which are most of a query.
+bool may_name_dry_run(std::string_view query) {
+  for (std::size_t at = 0; at < query.size();) {
+    const std::string_view pair = query.substr(at, query.find('&', at) - at), name = pair.substr(0, pair.find('='));
+    if (name.find('%') != std::string_view::npos || mentions_dry_run(name)) return true;
+    at += pair.size() + 1;
+  }
+  return false;
+}
+
 std::optional<bool> dry_run_parameter(std::string_view query) {
-  if (query.find('%') == std::string_view::npos && !mentions_dry_run(query)) return std::nullopt;
+  if (!may_name_dry_run(query)) return std::nullopt;
   std::optional<bool> found;
   for (const auto& [name, value] : parse_query(query).value_or(QueryPairs()))
     if (mentions_dry_run(name)) found = found.value_or(false) || (value != "0" && !equal_but_case(value, "false"));

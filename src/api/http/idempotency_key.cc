@@ -22,6 +22,7 @@ constexpr std::size_t kHashBytes = 16;
 constexpr std::uint32_t kFormOfResults = command::kAssociative | command::kBlobArray | command::kQualifyColumns;
 
 bool is_printable(char c) { return c >= ' ' && c <= '~'; }
+bool needs_quotes(char c) { return c == ' ' || c == '"' || c == '\'' || c == '\\' || c == ',' || c == ';'; }
 
 // SHA-256, cut: others' keys and requests must not be met on purpose. OpenSSL's EVP interface would take longer to set
 // up than to hash a short request. Small pieces are gathered first.
@@ -99,7 +100,7 @@ Result<std::string> parse_idempotency_key(std::string_view value) {
   std::string key;
   if (!value.starts_with('"')) {
     key = value;
-    if (key.find_first_of(" \"'\\,;") != std::string::npos) return refused();
+    if (std::ranges::any_of(key, needs_quotes)) return refused();
   } else {
     std::size_t at = 1;
     for (; at < value.size() && value[at] != '"'; ++at) {

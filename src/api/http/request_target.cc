@@ -13,17 +13,33 @@
 namespace rq::http {
 namespace {
 
-using Pairs = QueryPairs;
-
 constexpr std::size_t kUsualPairs = 8;  // of a driver's request
 
-const std::string* find(const Pairs& pairs, std::string_view key) {
-  const auto found = std::ranges::find(pairs, key, [](const auto& pair) -> std::string_view { return pair.first; });
-  return found == pairs.end() ? nullptr : &found->second;  // the first value counts
-}
+// The pairs of a query, in which some fifty names are looked up. Most are not there.
+class Pairs {
+ public:
+  explicit Pairs(const QueryPairs& pairs) : pairs_(pairs) {
+    for (const auto& pair : pairs) present_ |= bit_of(pair.first);
+  }
+  [[nodiscard]] const std::string* find(std::string_view key) const {
+    return (present_ & bit_of(key)) == 0 ? nullptr : search(key);
+  }
+
+ private:
+  static constexpr std::uint64_t bit_of(std::string_view key) {
+    return key.empty() ? 0 : std::uint64_t{1} << (((key.size() * 7) + static_cast<unsigned char>(key.front())) % 64);
+  }
+  [[nodiscard]] const std::string* search(std::string_view key) const {
+    const auto found = std::ranges::find(pairs_, key, [](const auto& pair) -> std::string_view { return pair.first; });
+    return found == pairs_.end() ? nullptr : &found->second;  // the first value counts
+  }
+
+  const QueryPairs& pairs_;
+  std::uint64_t present_ = 0;
+};
 
 Result<> read_duration(const Pairs& pairs, const char* key, std::chrono::nanoseconds& out) {
-  const std::string* text = find(pairs, key);
+  const std::string* text = pairs.find(key);
   if (text == nullptr) return {};
   const auto value = parse_go_duration(*text);
   if (!value) return fail(Errc::BadRequest, std::string(key) + " is not a valid duration");
@@ -32,7 +48,7 @@ Result<> read_duration(const Pairs& pairs, const char* key, std::chrono::nanosec
 }
 
 Result<> read_integer(const Pairs& pairs, const char* key, std::int64_t& out) {
-  const std::string* text = find(pairs, key);
+  const std::string* text = pairs.find(key);
   if (text == nullptr) return {};
   std::string_view digits = *text;
   if (digits.starts_with('+') && digits.size() > 1 && digits[1] != '-') digits.remove_prefix(1);
@@ -43,7 +59,7 @@ Result<> read_integer(const Pairs& pairs, const char* key, std::int64_t& out) {
 }
 
 Result<> read_index(const Pairs& pairs, const char* key, Index& out) {
-  const std::string* text = find(pairs, key);
+  const std::string* text = pairs.find(key);
   if (text == nullptr) return {};
   RQ_TRY(out, parse_index(key, *text));
   return {};
@@ -69,8 +85,8 @@ pb::Request::Level level_of(const std::string* text) {
 
 // In the order in which rqlite v10 checks.
 Result<> read_parameters(const Pairs& pairs, Parameters& out) {
-  const auto flag = [&](std::string_view key) { return find(pairs, key) != nullptr; };
-  if (const std::string* q = find(pairs, "q")) {
+  const auto flag = [&](std::string_view key) { return pairs.find(key) != nullptr; };
+  if (const std::string* q = pairs.find("q")) {
     if (q->empty()) return fail(Errc::BadRequest, "query parameter not set");
     out.q = *q;
   }
@@ -103,10 +119,10 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   out.sync = flag("sync");
   out.non_voters = flag("nonvoters");
   out.scrub = flag("scrub");
-  if (const std::string* node = find(pairs, "trust")) out.trust = *node;
-  out.level = level_of(find(pairs, "level"));
+  if (const std::string* node = pairs.find("trust")) out.trust = *node;
+  out.level = level_of(pairs.find("level"));
   const auto text = [&](std::string_view key) {
-    const std::string* value = find(pairs, key);
+    const std::string* value = pairs.find(key);
     return value == nullptr ? std::string() : *value;
   };
   out.key = text("key");
@@ -115,14 +131,14 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   out.tables = text("tables");
   out.encoding = text("encoding");
   out.since = text("since");
-  RQ_CHECK(read_transaction(find(pairs, "tx"), out.tx));
-  if (const std::string* token = find(pairs, "session")) out.session = *token;
-  if (const std::string* action = find(pairs, "on_error")) out.on_error = lower_case(*action);
-  if (const std::string* id = find(pairs, "transaction_id")) out.transaction_id = lower_case(*id);
-  if (const std::string* term = find(pairs, "transaction_term")) out.transaction_term = *term;
-  if (const std::string* number = find(pairs, "request_number")) out.request_number = *number;
-  if (const std::string* generation = find(pairs, "read_committed")) out.read_committed = *generation;
-  if (const std::string* version = find(pairs, "if_data_version")) out.if_data_version = *version;
+  RQ_CHECK(read_transaction(pairs.find("tx"), out.tx));
+  if (const std::string* token = pairs.find("session")) out.session = *token;
+  if (const std::string* action = pairs.find("on_error")) out.on_error = lower_case(*action);
+  if (const std::string* id = pairs.find("transaction_id")) out.transaction_id = lower_case(*id);
+  if (const std::string* term = pairs.find("transaction_term")) out.transaction_term = *term;
+  if (const std::string* number = pairs.find("request_number")) out.request_number = *number;
+  if (const std::string* generation = pairs.find("read_committed")) out.read_committed = *generation;
+  if (const std::string* version = pairs.find("if_data_version")) out.if_data_version = *version;
   out.lock = flag("lock");
   out.replayable = flag("replayable");
   out.replay_context = text("replay_context");
@@ -137,18 +153,20 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
 }  // namespace
 
 Result<QueryPairs> parse_query(std::string_view query) {
-  Pairs out;
+  QueryPairs out;
   if (query.find(';') != std::string_view::npos) return fail(Errc::BadRequest, "invalid semicolon separator in query");
   out.reserve(kUsualPairs);
+  const bool is_plain = query.find('%') == std::string_view::npos && query.find('+') == std::string_view::npos;
   while (!query.empty()) {
     const std::size_t end = std::min(query.find('&'), query.size());
     const std::string_view part = query.substr(0, end);
     query.remove_prefix(std::min(end + 1, query.size()));
     if (part.empty()) continue;
     const std::size_t equals = std::min(part.find('='), part.size());
-    RQ_TRY(std::string key, percent_decode(part.substr(0, equals), {.plus_is_space = true}));
-    RQ_TRY(std::string value, percent_decode(part.substr(std::min(equals + 1, part.size())), {.plus_is_space = true}));
-    out.emplace_back(std::move(key), std::move(value));
+    auto& [key, value] = out.emplace_back(part.substr(0, equals), part.substr(std::min(equals + 1, part.size())));
+    if (is_plain) continue;
+    RQ_TRY(key, percent_decode(key, {.plus_is_space = true}));
+    RQ_TRY(value, percent_decode(value, {.plus_is_space = true}));
   }
   return out;
 }
@@ -171,8 +189,8 @@ Result<Target> parse_target(std::string_view text) {
   }
   out.path = *std::move(path);
   if (out.raw_query.empty()) return result;
-  const Result<Pairs> pairs = parse_query(out.raw_query);
-  const Result<> read = pairs ? read_parameters(*pairs, out.parameters) : Result<>(fail(pairs.error()));
+  const Result<QueryPairs> pairs = parse_query(out.raw_query);
+  const Result<> read = pairs ? read_parameters(Pairs(*pairs), out.parameters) : Result<>(fail(pairs.error()));
   if (!read) out.bad_parameters = read.error();
   return result;
 }

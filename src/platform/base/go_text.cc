@@ -321,21 +321,19 @@ void append_json_double(std::string& out, double value) {
 void append_base64(std::string& out, std::string_view bytes) {
   const auto at = [&](std::size_t i) { return static_cast<unsigned>(static_cast<unsigned char>(bytes[i])); };
   std::size_t i = 0;
-  out.reserve(out.size() + (bytes.size() + 2) / 3 * 4);
+  const std::size_t begin = out.size();
+  out.resize(begin + (bytes.size() + 2) / 3 * 4, '=');
+  char* next = out.data() + begin;
   for (; i + 2 < bytes.size(); i += 3) {
     const unsigned group = at(i) << 16 | at(i + 1) << 8 | at(i + 2);
-    out += kBase64[group >> 18];
-    out += kBase64[group >> 12 & 63];
-    out += kBase64[group >> 6 & 63];
-    out += kBase64[group & 63];
+    for (const int shift : {18, 12, 6, 0}) *next++ = kBase64[group >> shift & 63];
   }
   if (i == bytes.size()) return;
   const bool two = i + 1 < bytes.size();
   const unsigned group = at(i) << 16 | (two ? at(i + 1) << 8 : 0);
-  out += kBase64[group >> 18];
-  out += kBase64[group >> 12 & 63];
-  out += two ? kBase64[group >> 6 & 63] : '=';
-  out += '=';
+  next[0] = kBase64[group >> 18];
+  next[1] = kBase64[group >> 12 & 63];
+  if (two) next[2] = kBase64[group >> 6 & 63];
 }
 
 std::optional<std::string> decode_base64(std::string_view text) {

@@ -37,6 +37,20 @@ void remove(std::vector<Setting>& settings, std::string_view name) {
   std::erase_if(settings, [name](const Setting& setting) { return setting.name == name; });
 }
 
+// As load(). Nearly all tokens that a thread sees have the same settings, which take as long to parse as a short query
+// takes to run.
+State load_with_last_settings(pb::SessionToken& token) {
+  thread_local pb::SessionToken last;  // has only settings
+  thread_local State parsed;
+  pb::SessionToken settings;
+  settings.mutable_settings()->Swap(token.mutable_settings());
+  if (!std::ranges::equal(settings.settings(), last.settings())) {
+    parsed = load(settings);
+    last.Swap(&settings);
+  }
+  return load(token, parsed);
+}
+
 }  // namespace
 
 void State::set(const Statement& statement) {
@@ -100,10 +114,12 @@ std::string token_of(const State& state) {
 std::optional<State> state_of(std::string_view token) {
   const std::optional<std::string> bytes = decode_any_base64(token);
   if (!bytes || bytes->size() < kChecksumBytes) return std::nullopt;
-  const std::string content = bytes->substr(kChecksumBytes);
+  const std::string_view content = std::string_view(*bytes).substr(kChecksumBytes);
   pb::SessionToken message;
-  if (!bytes->starts_with(checksum(content)) || !message.ParseFromString(content)) return std::nullopt;
-  State state = load(message);
+  if (!bytes->starts_with(checksum(content)) ||
+      !message.ParseFromArray(content.data(), static_cast<int>(content.size())))
+    return std::nullopt;
+  State state = load_with_last_settings(message);
   state.origin = {message.group(), message.load_count(), Index{message.index()}};
   state.next_step = message.next_step();
   return state;

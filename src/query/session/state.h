@@ -79,12 +79,13 @@ void save(const State& state, Message& message) {
   message.set_conflicted(state.conflicted);
 }
 
+// The message's settings are added to those of `state`, which has nothing else.
 template <class Message>
-State load(const Message& message) {
-  State state{.counters = command::counters_in(message),
-              .ticket = message.transaction(),
-              .aborted = message.aborted(),
-              .conflicted = message.conflicted()};
+State load(const Message& message, State state = {}) {
+  state.counters = command::counters_in(message);
+  state.ticket = message.transaction();
+  state.aborted = message.aborted();
+  state.conflicted = message.conflicted();
   for (const std::string& sql : message.settings())
     for (const Statement& statement : split(sql))
       if (statement.kind == Kind::Setting || statement.kind == Kind::Tuning) state.set(statement);
