@@ -57,8 +57,7 @@ public final class Adapter {
         }
         PreparedStatement statement = connection.prepareStatement(command.get("sql").getAsString());
         for (int i = 0; i < command.getAsJsonArray("parameters").size(); i++) {
-            var value = command.getAsJsonArray("parameters").get(i).getAsJsonPrimitive();
-            statement.setObject(i + 1, value.isNumber() ? (Object) value.getAsLong() : value.getAsString());
+            statement.setString(i + 1, command.getAsJsonArray("parameters").get(i).getAsString());
         }
         latest = statement;
         if (command.has("cancel_after_ms")) {
