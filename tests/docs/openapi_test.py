@@ -207,7 +207,7 @@ def test_references_resolve_and_components_are_used():
 
 def test_query_parameters_are_those_that_the_server_parses():
     source = (TOP / "src/api/http/request_target.cc").read_text(encoding="utf-8")
-    parsed = set(re.findall(r'(?:flag\(|text\(|\(pairs, )"(\w+)"', source))
+    parsed = set(re.findall(r'(?:flag\(|text\(|\(pairs, |pairs\.find\()"(\w+)"', source))
     parsed -= {"retries"}  # has no effect
     parsed |= {"seconds"}  # the profiler parses it
     parsed |= {"at", "timeline", "unproven", "no_undo", "dry_run"}  # call_history() shows that the route accepts them
