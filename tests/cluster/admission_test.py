@@ -130,7 +130,6 @@ def test_a_commit_that_the_followers_cannot_store_fails_alone():
             give_disk(mounts, node, mebibytes)
         leader = with_tables(cluster)
         too_large = ["INSERT INTO big VALUES(?)", "x" * 18 * MIB]
-        wait_healthy(cluster.nodes)  # the leader has heard how much room the others have
         assert FULL in leader.request("POST", "/db/execute", [too_large])[1]
         transaction = Tx(leader).begin(mode="immediate")
         for _ in range(18):
@@ -139,6 +138,35 @@ def test_a_commit_that_the_followers_cannot_store_fails_alone():
         assert FULL in leader.request("POST", f"/db/execute?tx={transaction.state}", ["COMMIT"])[1]
         leader.execute("INSERT INTO other VALUES(1)")
         assert leader.rows("SELECT count(*) FROM big", "strong") == [[0]]
+
+
+def test_a_large_write_fails_alone_immediately_after_the_followers_have_filled():
+    with on_small_disks(3, 100) as (cluster, _):
+        leader = with_tables(cluster)
+        followers = cluster.followers()
+        wait_healthy(cluster.nodes)
+        for node in followers:
+            fill_disk(node)
+        assert FULL in leader.request("POST", "/db/execute", [["INSERT INTO big VALUES(?)", "x" * 12 * MIB]])[1]
+        leader.execute("DELETE FROM other")
+
+
+def test_a_large_write_needs_only_the_disks_of_a_quorum():
+    with on_small_disks(3, 100) as (cluster, _):
+        leader = with_tables(cluster)
+        fill_disk(cluster.followers()[0])
+        leader.execute(["INSERT INTO big VALUES(?)", "x" * 12 * MIB])
+
+
+def test_a_write_that_only_the_leader_cannot_store_fails_alone():
+    with Mounts() as mounts, Cluster(3) as cluster:
+        for node, mebibytes in zip(cluster.nodes, (16, 128, 128), strict=True):
+            give_disk(mounts, node, mebibytes)
+        leader = with_tables(cluster)
+        wait_healthy(cluster.nodes)
+        assert FULL in leader.request("POST", "/db/execute", [["INSERT INTO big VALUES(?)", "x" * 18 * MIB]])[1]
+        leader.execute("INSERT INTO other VALUES(1)")
+        assert "disk full, writes are refused" not in leader.log()
 
 
 def test_a_load_that_would_use_up_the_reserve_for_its_entry_is_refused():

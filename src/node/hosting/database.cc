@@ -10,6 +10,7 @@
 #include "base/log_event.h"
 #include "base/spill.h"
 #include "cluster/peer_call.h"
+#include "hosting/log_space.h"
 #include "hrana/encoder.h"
 #include "http/body_parser.h"
 #include "sql/statement_facts.h"
@@ -209,6 +210,10 @@ void Database::serve(http::Server& server, Databases& databases, std::function<v
 
 Result<> Database::open_store(Index blameless, const store::Store* main) {
   log::info("store", "opening store with node ID " + options_.node_id + ", listening on " + options_.raft_addr);
+  const auto measure = [this](const replica::View& view, std::int64_t wanted, store::AdmissionQueue::Measured done) {
+    auto report = [this, pinned = pin(), done = std::move(done)](std::int64_t bytes) { if_open([&] { done(bytes); }); };
+    measure_log_space(process_, view, node_->identity().raft_id, wanted, std::move(report));
+  };
   const store::Options options{
       .data_dir = options_.data_dir,
       .self = node_->identity().raft_id,
@@ -224,6 +229,7 @@ Result<> Database::open_store(Index blameless, const store::Store* main) {
       .blameless = blameless,
       .main = main,
       .disk_budget = &process_.disk_budget,
+      .measure_log_space = measure,
       .read_connections_max = static_cast<int>(options_.db_max_ro_conns),
       .net_threads = server_->net_threads(),
       .slow_query_log = options_.slow_query_log,

@@ -107,21 +107,28 @@ void Monitor::serve(const pb::health::Request& request, SteadyTime arrived,
   responder->reply(node.SerializeAsString());
 }
 
-void Monitor::ask(const replica::Member& member, bool fresh, std::function<void()> done) {
-  const std::shared_ptr<const pb::health::Access> users = collector_->users();
+void Monitor::call(const replica::Member& member, bool fresh, const pb::health::Access& own_users, StatusFn done) {
   pb::health::Request request;
   cluster::fill(*request.mutable_reader(), main_->node().view());
   request.set_fresh(fresh);
-  request.set_users_digest(users->digest());
-  const SteadyTime sent = now();
+  request.set_users_digest(own_users.digest());
   main_->transport().call(member.raft_addr, transport::CallType::Health, request.SerializeAsString(),
-                          sent + kResponseTime, [=, this, done = std::move(done)](Result<std::string> response) {
-                            loop_.post([=, this, took = now() - sent, response = std::move(response)] {
-                              heard(member, response, *users);
-                              if (!fresh) measured(member.raft_id, took);
-                              done();
-                            });
-                          });
+                          now() + kResponseTime, std::move(done));
+}
+
+void Monitor::request_status(const replica::Member& member, StatusFn done) {
+  call(member, /*fresh=*/false, *collector_->users(), std::move(done));
+}
+
+void Monitor::ask(const replica::Member& member, bool fresh, std::function<void()> done) {
+  const std::shared_ptr<const pb::health::Access> users = collector_->users();
+  call(member, fresh, *users, [=, this, sent = now(), done = std::move(done)](Result<std::string> response) {
+    loop_.post([=, this, took = now() - sent, response = std::move(response)] {
+      heard(member, response, *users);
+      if (!fresh) measured(member.raft_id, took);
+      done();
+    });
+  });
 }
 
 void Monitor::heard(const replica::Member& member, const Result<std::string>& response,

@@ -39,6 +39,9 @@ class Monitor {
   health::Cluster recent(std::string_view only);
   // Asks all members, for up to two seconds. Errc::NotOpen if the node stops meanwhile.
   void survey(std::function<void(const Result<health::Cluster>&)> done);
+  // A serialized health::Node whose disk is current, within two seconds. `done` runs on the transport's thread.
+  using StatusFn = std::function<void(Result<std::string>)>;
+  void request_status(const replica::Member& member, StatusFn done);
 
   // These three at any time.
   [[nodiscard]] bool is_removed() const { return removed_; }    // health::is_removed()
@@ -54,6 +57,7 @@ class Monitor {
   SteadyTime pass();
   health::Node read_own(const Collector::Scope& scope);
   void serve(const pb::health::Request& request, SteadyTime arrived, const cluster::PeerDoor::Responder& responder);
+  void call(const replica::Member& member, bool fresh, const pb::health::Access& own_users, StatusFn done);
   void ask(const replica::Member& member, bool fresh, std::function<void()> done);
   void heard(const replica::Member& member, const Result<std::string>& response, const pb::health::Access& own_users);
   void measured(RaftId peer, std::chrono::nanoseconds call);

@@ -363,6 +363,7 @@ void Store::stop() {
   if (keeper_) keeper_->stop();
   if (integrity_) integrity_->stop();
   if (replica_) replica_->stop();
+  admission_.stop();
   gate_.end_all({Errc::NotOpen, {}});  // a conditional load may have arrived after interrupt()
   if (load_trial_) load_trial_->stop();  // whatever it waits for was refused
   connections_->stop();
@@ -479,10 +480,10 @@ void Store::propose_load(const pb::LoadImage& image, std::uint64_t if_version,
         if (!pass || !term || applied_term() != term) return waiter->failed(without_effect(Errc::NotLeader, {}));
         if (const Result<> same = require_data_version(apply_status(), if_version); !same)
           return waiter->failed(same.error());
-        replica_->propose({.bytes = bytes,
-                           .alone = true,
-                           .waiter = std::make_shared<PassingWaiter>(*std::move(pass), waiter),
-                           .term = term});
+        admission_.add({.bytes = bytes,
+                        .alone = true,
+                        .waiter = std::make_shared<PassingWaiter>(*std::move(pass), waiter),
+                        .term = term});
       });
 }
 
@@ -513,7 +514,7 @@ void Store::propose_proof(const pb::ProofMark& mark, std::function<void(Result<I
   if (!replica_->is_leader()) return done(fail(no_leader_here()));
   pb::Proposal proposal;
   *proposal.mutable_proof() = mark;
-  replica_->propose(
+  admission_.add(
       {.bytes = proposal.SerializeAsString(), .alone = true, .waiter = std::make_shared<LoadWaiter>(std::move(done))});
 }
 
@@ -535,7 +536,7 @@ void Store::propose_setting(const std::string& pragma, std::function<void(Result
   pb::Proposal proposal;
   proposal.mutable_request()->set_kind(pb::Request::EXECUTE);
   proposal.mutable_request()->add_statements()->set_sql(pragma);
-  replica_->propose(
+  admission_.add(
       {.bytes = proposal.SerializeAsString(), .alone = true, .waiter = std::make_shared<LoadWaiter>(std::move(done))});
 }
 
@@ -557,7 +558,7 @@ void Store::propose_journal(const pb::JournalMark& mark, std::function<void(Resu
   pb::Proposal proposal;
   *proposal.mutable_journal() = mark;
   if (mark.delivered() != 0) proposal.mutable_journal()->set_history(replica::history(replica_->view().record));
-  replica_->propose(
+  admission_.add(
       {.bytes = proposal.SerializeAsString(), .alone = true, .waiter = std::make_shared<LoadWaiter>(std::move(done))});
 }
 
@@ -615,7 +616,7 @@ void Store::propose_alone(const pb::Proposal& proposal) {
 void Store::propose_anything(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter) {
   gate_.enter_all([this, bytes = proposal.SerializeAsString(),
                    waiter = std::move(waiter)](transaction::Gate::Pass pass) {
-    replica_->propose(
+    admission_.add(
         {.bytes = bytes, .alone = true, .waiter = std::make_shared<PassingWaiter>(std::move(pass), waiter)});
   });
 }
@@ -818,7 +819,7 @@ void Store::hand_over(const std::shared_ptr<SqlJob>& job, std::chrono::nanosecon
   const Term term = job->claim_ ? job->claim_ : job->options.term;
   std::optional<replica::Proposal> proposal = admit(
       job->request, {.waiter = job, .facts = job->facts_, .begun = job->begun + held_back, .term = term});
-  if (proposal) replica_->propose(*std::move(proposal));
+  if (proposal) admission_.add(*std::move(proposal));
 }
 
 // Whether the request fits its time is decided once, here, on the writer between two entries, before the log.

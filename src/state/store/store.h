@@ -29,6 +29,7 @@
 #include "ledger/recovery.h"
 #include "replica/replica.h"
 #include "sql/statements.h"
+#include "store/admission_queue.h"
 #include "store/disk_share.h"
 #include "store/integrity.h"
 #include "store/keeper.h"
@@ -115,6 +116,8 @@ struct Options {
   Index blameless;                 // executor.h
   const Store* main = nullptr;     // of a named database: the store of `main`, which outlives it
   io::DiskBudget* disk_budget = nullptr;  // of the node, which outlives the store; null: space is not managed
+  // As AdmissionQueue::Measure, for these voters. It must not call `done` once stop() has begun. May be null.
+  std::function<void(const replica::View&, std::int64_t wanted, AdmissionQueue::Measured done)> measure_log_space = {};
   int read_connections_max = 256;  // <= 0: no limit
   unsigned net_threads = 1;
   std::chrono::nanoseconds slow_query_log{0};
@@ -363,6 +366,7 @@ class Store {
   };
   // The one way of SQL into the log, after the gate. nullopt: it was refused, and its waiter has been told.
   std::optional<replica::Proposal> admit(const pb::Request& request, Write write) const;
+  void measure_log_space(std::int64_t wanted, AdmissionQueue::Measured done);
   bool give_up_database(const std::string& why);
   bool database_failed();
 
@@ -392,6 +396,8 @@ class Store {
   const std::unique_ptr<GateLog> gate_log_;
   transaction::Gate gate_;  // between all that changes data and transactions that clients hold open
   std::unique_ptr<replica::Replica> replica_;
+  AdmissionQueue admission_{std::bind_front(&Store::measure_log_space, this),
+                            [this](replica::Proposal&& proposal) { replica_->propose(std::move(proposal)); }};
   ReadTimes read_times_;
   SlowLog slow_log_;
   sql::Statements statements_;

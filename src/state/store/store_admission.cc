@@ -1,4 +1,5 @@
 // The checks that single writes, imports and the commits of transactions pass before they enter the log.
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -6,7 +7,6 @@
 #include "base/log.h"
 #include "executor/settings.h"
 #include "executor/space.h"
-#include "executor/supervised_run.h"
 #include "store/proposal_bytes.h"
 #include "store/store.h"
 
@@ -15,9 +15,9 @@ namespace {
 
 constexpr std::size_t kFitsInASegment = 64U << 10;
 
-// An entry that does not would block all later ones. It may use the reserve, but must leave room for the next segment.
+// By what the node knows already. AdmissionQueue asks the other voters before it lets a larger entry pass.
 bool fits_into_logs(std::int64_t bytes, const executor::Room& room) {
-  return room.quorum_has(bytes, /*grows=*/true) || room.quorum_has(2 * bytes, /*grows=*/false);
+  return bytes <= log_space(std::min(room.here, room.quorum), room.reserve);
 }
 
 // The statements can contain data, so only `rqlited history log` shows them.
@@ -33,8 +33,7 @@ std::optional<replica::Proposal> Store::admit(const pb::Request& request, Write 
   std::string bytes = proposal_bytes(request);
   const bool is_small = bytes.size() <= kFitsInASegment;
   if (!is_small && disk_share_ && !fits_into_logs(static_cast<std::int64_t>(bytes.size()), disk_share_->last_room())) {
-    const std::string why(executor::stopped_text(raft::Stop::Reason::Disk));
-    if (write.waiter) write.waiter->failed(without_effect(Errc::NoSpace, why));
+    refuse_for_disk_space({.waiter = std::move(write.waiter)});
     return std::nullopt;
   }
   audit(request, write.facts);
@@ -48,6 +47,15 @@ std::optional<replica::Proposal> Store::admit(const pb::Request& request, Write 
       .begun = write.begun,
       .term = write.term,
       .holdable = !is_small && !request.read_only() && has_feature_version(executor::kHeldEntries)};
+}
+
+// The voters may not have stored the uncommitted entries yet.
+void Store::measure_log_space(std::int64_t wanted, AdmissionQueue::Measured done) {
+  if (!options_.measure_log_space) return done(AdmissionQueue::kUnlimited);
+  replica_->fresh_view([this, wanted, done = std::move(done)](const replica::View& view) {
+    const auto uncommitted = static_cast<std::int64_t>(view.queued_bytes);
+    options_.measure_log_space(view, wanted + uncommitted, [=](std::int64_t bytes) { done(bytes - uncommitted); });
+  });
 }
 
 }  // namespace rq::store

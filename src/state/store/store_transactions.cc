@@ -1,4 +1,5 @@
 // Connects interactive transactions (transaction/transactions.h) to the store's log, readers and statistics.
+#include <algorithm>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -18,7 +19,7 @@ void Store::open_transactions() {
   const auto propose = [this](pb::Request request, SteadyTime begun, std::shared_ptr<executor::SqlWaiter> waiter) {
     auto proposal = admit(request, {.waiter = std::move(waiter), .facts = sql::examine(request), .begun = begun});
     pb::Request().Swap(&request);  // frees a large one before the log makes its copies
-    if (proposal) replica_->propose(*std::move(proposal));
+    if (proposal) admission_.add(*std::move(proposal));
   };
   const auto propose_batch = [this](std::vector<transaction::Committer::Unit> units) {
     std::vector<replica::Proposal> proposals;
@@ -26,7 +27,9 @@ void Store::open_transactions() {
     for (transaction::Committer::Unit& unit : units)  // they change only rows
       if (auto proposal = admit(unit.request, {.waiter = std::move(unit.waiter), .begun = clock_.now()}))
         proposals.push_back(*std::move(proposal));
-    replica_->propose(std::move(proposals));
+    if (std::ranges::none_of(proposals, std::bind_front(&AdmissionQueue::would_delay, &admission_)))
+      return replica_->propose(std::move(proposals));
+    for (replica::Proposal& proposal : proposals) admission_.add(std::move(proposal));
   };
   const auto ran = [this](const transaction::TransactionCall& call, const command::Outcome& outcome) {
     const std::chrono::nanoseconds took = clock_.now() - call.begun;

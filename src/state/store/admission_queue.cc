@@ -1,0 +1,86 @@
+#include "store/admission_queue.h"
+
+#include <algorithm>
+#include <string>
+
+#include "base/assert.h"
+#include "executor/supervised_run.h"
+
+namespace rq::store {
+namespace {
+
+std::int64_t bytes_to_check(const replica::Proposal& proposal) {
+  return std::ssize(proposal.bytes) >= AdmissionQueue::kLargeBytes ? std::ssize(proposal.bytes) : 0;
+}
+
+}  // namespace
+
+std::int64_t log_space(std::int64_t room, std::int64_t reserve) { return std::max(room, (room + reserve) / 2); }
+
+void refuse_for_disk_space(const replica::Proposal& proposal) {
+  const std::string why(executor::stopped_text(raft::Stop::Reason::Disk));
+  if (proposal.waiter) proposal.waiter->failed(without_effect(Errc::NoSpace, why));
+}
+
+bool AdmissionQueue::would_delay(const replica::Proposal& proposal) const {
+  return state_ != State::Idle || bytes_to_check(proposal) != 0;
+}
+
+void AdmissionQueue::add(replica::Proposal&& proposal) {
+  if (!would_delay(proposal)) return propose_(std::move(proposal));
+  {
+    const std::lock_guard lock(mutex_);
+    waiting_.push_back(std::move(proposal));
+    if (state_ != State::Idle) return;
+    RQ_ASSERT(round_.empty());
+    state_ = State::Releasing;
+  }
+  release(kUnlimited);
+}
+
+void AdmissionQueue::stop() {
+  {
+    const std::lock_guard lock(mutex_);
+    stopped_ = true;
+  }
+  measured(kUnlimited);
+}
+
+void AdmissionQueue::measured(std::int64_t space) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (state_ != State::Measuring) return;
+    state_ = State::Releasing;
+  }
+  release(space);
+}
+
+// Ends this round, and those that follow until one needs a measurement.
+void AdmissionQueue::release(std::int64_t space) {
+  std::int64_t wanted = 0;
+  while (wanted == 0) {
+    RQ_ASSERT(state_ == State::Releasing);
+    for (replica::Proposal& proposal : std::exchange(round_, {})) {
+      const std::int64_t bytes = bytes_to_check(proposal);
+      if (bytes != 0 && bytes > space) {
+        refuse_for_disk_space(proposal);
+      } else {
+        space -= bytes;
+        propose_(std::move(proposal));
+      }
+    }
+    const std::lock_guard lock(mutex_);
+    if (waiting_.empty()) {
+      state_ = State::Idle;
+      return;
+    }
+    round_.swap(waiting_);
+    space = kUnlimited;
+    if (!stopped_)
+      for (const replica::Proposal& proposal : round_) wanted += bytes_to_check(proposal);
+    if (wanted != 0) state_ = State::Measuring;
+  }
+  measure_(wanted, std::bind_front(&AdmissionQueue::measured, this));
+}
+
+}  // namespace rq::store
