@@ -208,4 +208,16 @@ std::uint32_t render_of(const Parameters& parameters) {
          (parameters.exact ? command::kExact : 0u) | command::render_max_rows(parameters.max_rows);
 }
 
+std::string_view path_of(std::string_view text, std::string& decoded) {
+  const std::string_view path = text.substr(0, text.find('?'));
+  if (path.starts_with('/') && path.find('%') == std::string_view::npos) return path;
+  Result<Target> target = parse_target(path);
+  return decoded = target ? std::move(target->path) : std::string();
+}
+
+std::string_view without_database(std::string_view path) {
+  if (const auto name = database_in(path)) path.remove_prefix(kDatabasePrefix.size() + name->size());
+  return path;
+}
+
 }  // namespace rq::http

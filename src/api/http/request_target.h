@@ -69,4 +69,8 @@ struct Target {
 // The views point into `text`.
 Result<Target> parse_target(std::string_view text);
 
+// Target::path without the cost of parsing the query; empty if `text` is no target. It points into an argument.
+std::string_view path_of(std::string_view text, std::string& decoded);
+std::string_view without_database(std::string_view path);  // without a leading /d/NAME
+
 }  // namespace rq::http

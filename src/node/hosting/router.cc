@@ -13,19 +13,8 @@
 namespace rq::hosting {
 namespace {
 
-// Without the query. Most targets need no parsing.
-std::string_view path_of(const http::Request& request, std::string& decoded) {
-  const std::string_view path = std::string_view(request.target).substr(0, request.target.find('?'));
-  if (path.starts_with('/') && path.find('%') == std::string_view::npos) return path;
-  Result<http::Target> target = http::parse_target(path);
-  return decoded = target ? std::move(target->path) : std::string();
-}
-
-// Also without /d/NAME.
 std::string_view route_of(const http::Request& request, std::string& decoded) {
-  std::string_view path = path_of(request, decoded);
-  if (const auto name = http::database_in(path)) path.remove_prefix(http::kDatabasePrefix.size() + name->size());
-  return path;
+  return http::without_database(http::path_of(request.target, decoded));
 }
 
 // A load balancer asks about this node's copy, so another node must not respond.
@@ -133,7 +122,7 @@ bool Router::is_plainly_for_main(const http::Request& request) const {
 
 Result<std::optional<std::string>> Router::named_by(const http::Request& request) const {
   std::string decoded;
-  const std::string_view path = path_of(request, decoded);
+  const std::string_view path = http::path_of(request.target, decoded);
   const std::optional<std::string_view> prefix = http::database_in(path);
   std::string_view header = main_.options().libsql_namespaces ? std::string_view(request.rare().libsql_namespace) : "";
   if (header == "default") header = kMainDatabase;

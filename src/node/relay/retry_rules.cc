@@ -23,11 +23,7 @@ namespace {
 constexpr std::size_t kParsedBytesMax = 1U << 20;
 constexpr std::size_t kExpandedBytesMax = 4U << 20;  // with each use of a stored SQL text
 
-std::string_view route_of(const http::Target& target) {
-  std::string_view path = target.path;
-  if (const auto name = http::database_in(path)) path.remove_prefix(http::kDatabasePrefix.size() + name->size());
-  return path;
-}
+std::string_view route_of(const http::Target& target) { return http::without_database(target.path); }
 
 std::optional<hrana::Form> libsql_form_of(std::string_view route) {
   if (route == "/v2/pipeline" || route == "/v3/pipeline") return hrana::Form::Pipeline;
@@ -167,9 +163,9 @@ WriteEffect effect_of_refusal(const http::Request& request) {
 
 bool is_upload(const http::Request& request) {
   if (request.method != "POST") return false;
-  const Result<http::Target> target = http::parse_target(
-      std::string_view(request.target).substr(0, request.target.find('?')));
-  return target && (route_of(*target).starts_with("/db/load") || route_of(*target) == "/boot");
+  std::string decoded;
+  const std::string_view route = http::without_database(http::path_of(request.target, decoded));
+  return route.starts_with("/db/load") || route == "/boot";
 }
 
 }  // namespace rq::relay

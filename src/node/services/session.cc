@@ -16,6 +16,7 @@
 
 #include "base/go_text.h"
 #include "base/strings.h"
+#include "command/packed_parameters.h"
 #include "command/unit.h"
 #include "executor/settings.h"
 #include "http/body_parser.h"
@@ -92,10 +93,6 @@ std::optional<std::string> why_unknowable(const session::Outcome& outcome) {
   return !outcome.bytes && error && command::is_stale(error->message) ? std::optional(error->message) : std::nullopt;
 }
 
-bool has_parameters(const pb::Statement& text) {
-  return !text.parameters().empty() || !text.packed_parameters().empty();
-}
-
 // The statements of a request, with where each came from.
 struct Script {
   struct Origin {
@@ -111,7 +108,7 @@ struct Script {
 
   void add(std::string_view sql, int text) {
     const pb::Statement& source = text < 0 ? pb::Statement::default_instance() : texts.statements(text);
-    const bool merging = merges && !has_parameters(source);
+    const bool merging = merges && !command::has_parameters(source);
     for (session::Statement& statement : merging ? session::split_merging_inserts(sql, nesting) : session::split(sql)) {
       statement.parameters = &source.parameters();
       statement.packed_parameters = source.packed_parameters();
@@ -133,7 +130,7 @@ Result<> read_script(http::Request& request, bool transaction, http::Packing pac
     if (!script.merges) RQ_CHECK(session::reserve_for_script(text.sql(), script.memory));
     const std::size_t before = script.statements.size();
     script.add(text.sql(), i);
-    if (has_parameters(text) && script.statements.size() - before > 1)
+    if (command::has_parameters(text) && script.statements.size() - before > 1)
       return fail(Errc::BadRequest, "element " + std::to_string(i) +
                                         " has parameters and several statements: send each with its own parameters");
   }

@@ -24,6 +24,10 @@ struct ParameterView {
   std::string_view name;   // empty: positional
 };
 
+inline bool has_parameters(const pb::Statement& statement) {
+  return !statement.parameters().empty() || !statement.packed_parameters().empty();
+}
+
 ParameterView view_of(const pb::Parameter& parameter);
 void assign(pb::Parameter& to, const ParameterView& from);
 void append_packed(std::string& packed, const ParameterView& parameter);

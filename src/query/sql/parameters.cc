@@ -77,7 +77,7 @@ Result<> ParameterFeed::check_names() const {
 }
 
 // The next values go to the variables of their places; named ones go by their names alone, wherever in the list they
-// stand. Every variable is bound, because an earlier execution may have left a value.
+// stand. Every variable is bound or cleared, because an earlier execution may have left a value.
 Result<> ParameterFeed::bind(Statement& statement) {
   const int wanted = sqlite3_bind_parameter_count(statement.handle());
   if (wanted == 0) return {};

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "command/packed_parameters.h"
 #include "session/script.h"
 
 namespace rq::app {
@@ -62,7 +63,7 @@ std::vector<std::string> brief_lines(const history::Write& write, const RE2& pat
     omits = omits || lines.size() == before || lines.back() != line;
   };
   for (const pb::Statement& statement : write.request.statements()) {
-    if (!statement.parameters().empty() || !statement.packed_parameters().empty()) {
+    if (command::has_parameters(statement)) {
       consider(statement.sql(), history::to_text(statement));
       continue;
     }
