@@ -50,7 +50,9 @@ Additions::Additions(Connection& connection)
   for (const std::span<const Function> functions : {text_functions(), vector_functions()})
     for (const Function& function : functions)
       registrations_.push_back({&function, this, Offer::WithoutHashesAndStatistics});
-  for (const Function& function : hash_functions()) registrations_.push_back({&function, this, Offer::All});
+  for (const Function& function : hash_functions())
+    registrations_.push_back({&function, this, Offer::WithoutDialectFunctions});
+  for (const Function& function : dialect_functions()) registrations_.push_back({&function, this, Offer::All});
 }
 
 Result<> Additions::load_extensions(const ExtensionSet& set) {
@@ -123,7 +125,7 @@ void Additions::register_functions() {
   }
   for (const Aggregate& aggregate : statistics_functions()) {
     if (extension_functions_.contains(aggregate.name)) continue;
-    const Aggregate callbacks = offered_ == Offer::All ? aggregate : Aggregate();
+    const Aggregate callbacks = offered_ >= Offer::WithoutDialectFunctions ? aggregate : Aggregate();
     sqlite3_create_window_function(connection_.handle(), aggregate.name, 1,
                                    SQLITE_UTF8 | SQLITE_INNOCUOUS | SQLITE_DETERMINISTIC, &offered_, callbacks.add,
                                    callbacks.result, callbacks.result, callbacks.remove, nullptr);

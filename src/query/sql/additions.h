@@ -30,7 +30,7 @@ class Additions {
 
   // load_extensions() of sql/extensions.h, noting which names they define. Before offer().
   Result<> load_extensions(const ExtensionSet& set);
-  enum class Offer : std::uint8_t { Nothing, WithoutHashesAndStatistics, All };
+  enum class Offer : std::uint8_t { Nothing, WithoutHashesAndStatistics, WithoutDialectFunctions, All };
   // While no statement is running. Empties the statement cache and reloads the schema.
   void offer(Offer offer);
   Offer offered() const { return offered_; }

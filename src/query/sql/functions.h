@@ -46,6 +46,8 @@ std::span<const Function> text_functions();    // regular expressions, soundex, 
 std::span<const Function> vector_functions();  // sql/vectors.h
 std::span<const Function> hash_functions();    // MD5 and SHA
 
+std::span<const Function> dialect_functions();  // Unicode case, microseconds, raise_error()
+
 // An aggregate function of one argument, which is also a window function.
 struct Aggregate {
   const char* name = nullptr;

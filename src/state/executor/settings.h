@@ -73,7 +73,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //  16: lists of tables omit sqlite_rq_once; all members keep MembershipRecord::access.
 //  17: conditional loads; all members accept membership changes above 64 KiB.
 //  18: pb::GroupEntry.held; pb::Unit.Step.reloads_schema; the sessions of all members know READ COMMITTED.
-inline constexpr std::uint32_t kNewestApplyRules = 18;
+//  19: sql::dialect_functions().
+inline constexpr std::uint32_t kNewestApplyRules = 19;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -119,6 +120,7 @@ inline constexpr std::uint32_t kConditionalLoads = 17;     // the first whose lo
 inline constexpr std::uint32_t kLargeAttachments = 17;     // the first whose members all accept them above 64 KiB
 inline constexpr std::uint32_t kHeldEntries = 18;          // the first whose entries can be logged as held
 inline constexpr std::uint32_t kSchemaReloads = 18;        // the first that knows pb::Unit.Step.reloads_schema
+inline constexpr std::uint32_t kDialectFunctions = 19;     // the first with sql::dialect_functions()
 
 // How often an image has replaced the database, as by a load or a rewind, modulo kLoadCounts.
 inline constexpr std::uint32_t kLoadCounts = 64;

@@ -277,9 +277,10 @@ void Writer::apply_settings(const ledger::Registers& to) {
   const int hide = apply_rules(to) >= kHiddenRecords ? 1 : 0;
   if (rq_hide_own_table(connection_->handle(), hide) != hide) connection_->clear_cache();
   using Offer = sql::Additions::Offer;
-  const Offer offer = apply_rules(to) >= kHashesAndStatistics ? Offer::All
-                      : apply_rules(to) >= kSessions          ? Offer::WithoutHashesAndStatistics
-                                                              : Offer::Nothing;
+  const Offer offer = apply_rules(to) >= kDialectFunctions      ? Offer::All
+                      : apply_rules(to) >= kHashesAndStatistics ? Offer::WithoutDialectFunctions
+                      : apply_rules(to) >= kSessions            ? Offer::WithoutHashesAndStatistics
+                                                                : Offer::Nothing;
   if (offer != connection_->additions().offered()) connection_->additions().offer(offer);
   if (capture_.switch_to(is_captured(to))) connection_->clear_cache();
 }
