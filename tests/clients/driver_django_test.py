@@ -17,7 +17,7 @@ from django.conf import settings as django_settings
 from django.db.utils import ConnectionHandler
 from flows import FOLLOWER, SINGLE, main, own_cluster
 from manual import driver_example
-from rqlitepp.django.time_zones import offset_template
+from rqlitepp._time_zones import offset_template
 
 LABELS = "schema migrations transactions lookup aggregation aggregation_regress db_functions expressions".split()
 # Each passes on a file. They use a backreference, look for the word "extract" in the SQL, or expect an added column to

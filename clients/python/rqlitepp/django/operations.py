@@ -8,8 +8,8 @@ from django.db import NotSupportedError, OperationalError
 from django.db.backends.sqlite3 import operations
 from django.db.backends.utils import split_tzname_delta
 
+from .._time_zones import offset_template
 from .templates import Sql, fill
-from .time_zones import offset_template
 
 # In these, {local} is the value followed by the modifiers that convert it to the wanted time zone.
 _FIELDS = {
