@@ -11,15 +11,16 @@ from types import SimpleNamespace
 from typing import Any, TypeVar
 
 from sqlalchemy import event, exc, pool
-from sqlalchemy.dialects.sqlite.base import SQLiteCompiler, SQLiteDDLCompiler, SQLiteDialect, SQLiteExecutionContext
+from sqlalchemy.dialects.sqlite.base import SQLiteCompiler, SQLiteDialect, SQLiteExecutionContext
 from sqlalchemy.engine import URL, Engine
 from sqlalchemy.util import await_only
 
 import rqlitepp
 
-from . import _insert_id, _read_committed, _url
+from . import _compatibility, _insert_id, _read_committed, _url
 from ._http import Steps
 from ._session import Session
+from ._sqlalchemy.ddl import DDLCompiler, TypeCompiler
 from ._streams import StreamTransport
 
 T = TypeVar("T")
@@ -41,19 +42,6 @@ class _Compiler(SQLiteCompiler):
 
     def visit_not_regexp_match_op_binary(self, binary: Any, operator: Any, **options: Any) -> str:
         return f"(NOT {self.visit_regexp_match_op_binary(binary, operator, **options)})"
-
-
-class _DDLCompiler(SQLiteDDLCompiler):
-    def visit_primary_key_constraint(self, constraint: Any, **options: Any) -> Any:
-        """Like a sequence, AUTOINCREMENT never issues an ID twice, which READ COMMITTED relies on. The option
-        sqlite_autoincrement would drop the constraint's name and conflict clause."""
-        text = super().visit_primary_key_constraint(constraint, **options)
-        if not text or not self.dialect.is_read_committed or len(constraint.columns) != 1:
-            return text
-        # Also with autoincrement=False: the warning sees only the schema.
-        (key,), of_table = constraint.columns, constraint.table.dialect_options["sqlite"]
-        is_rowid = of_table["with_rowid"] and key.type.compile(self.dialect) == "INTEGER"
-        return " AUTOINCREMENT)".join(text.rsplit(")", 1)) if is_rowid and not key.foreign_keys else text
 
 
 class _ExecutionContext(SQLiteExecutionContext):
@@ -103,7 +91,9 @@ def _on_checkin(dbapi_connection: object, record: object) -> None:
 class Dialect(SQLiteDialect):
     execution_ctx_cls = _ExecutionContext
     statement_compiler = _Compiler
-    ddl_compiler = _DDLCompiler
+    ddl_compiler = DDLCompiler
+    type_compiler_cls = TypeCompiler
+    means_postgresql = False
     _serializable_mode = ""
     _has_checked_ids = False
     is_read_committed = False  # by default
@@ -113,13 +103,23 @@ class Dialect(SQLiteDialect):
     supports_server_side_cursors = True
     returns_native_bytes = True
 
+    def __init__(self, compatibility: str | None = None, **options: Any) -> None:
+        if compatibility is not None:
+            self.means_postgresql = _compatibility.is_postgresql(compatibility)
+        super().__init__(**options)
+
     @classmethod
     def import_dbapi(cls) -> Any:
         return rqlitepp
 
     @classmethod
+    def get_dialect_cls(cls, url: URL) -> type["Dialect"]:
+        """The class carries the option, because Alembic's offline mode shows the URL to no instance."""
+        return _CompatibleDialect if _compatibility.is_postgresql(url.query.get(_compatibility.OPTION)) else cls
+
+    @classmethod
     def get_async_dialect_cls(cls, url: URL) -> type["AsyncDialect"]:
-        return AsyncDialect
+        return _CompatibleAsyncDialect if cls.get_dialect_cls(url).means_postgresql else AsyncDialect
 
     @classmethod
     def engine_created(cls, engine: Engine) -> None:
@@ -128,6 +128,7 @@ class Dialect(SQLiteDialect):
     def create_connect_args(self, url: URL) -> tuple[list[str], dict[str, Any]]:
         options = dict(url.query)
         options.pop("host", None)
+        options.pop(_compatibility.OPTION, None)
         first = [str(_url.Node(url.host, url.port or 4001))] if url.host else []
         hosts = ",".join([*first, *url.normalized_query.get("host", ())]) or "localhost"
         address = _url.join(hosts, url.database, url.username, url.password, options.pop("tls", False))
@@ -245,3 +246,13 @@ class AsyncDialect(Dialect):
     @classmethod
     def get_pool_class(cls, url: URL) -> Any:
         return pool.AsyncAdaptedQueuePool
+
+
+class _CompatibleDialect(Dialect):
+    means_postgresql = True
+    supports_statement_cache = True
+
+
+class _CompatibleAsyncDialect(AsyncDialect):
+    means_postgresql = True
+    supports_statement_cache = True

@@ -1,0 +1,1 @@
+"""The compilers and types of the SQLAlchemy dialect, most of which serve compatibility=postgresql."""
