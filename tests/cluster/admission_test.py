@@ -176,10 +176,11 @@ def test_a_load_that_would_use_up_the_reserve_for_its_entry_is_refused():
         filler = Path(node.dir).parent / "filler"
         os.truncate(filler, filler.stat().st_size - 16 * MIB)
         wait_finding(node, "disk_low")
+        earlier = len(node.log())  # the disk can have filled while the node was preallocating its next segment
         dump = "".join(f"INSERT INTO big VALUES('{os.urandom(MIB // 2).hex()}');" for _ in range(20))
         assert FULL in node.request("POST", "/db/load", dump, headers={"Content-Type": "text/plain"})[1]
         node.execute("DELETE FROM other")
-        assert "No space left" not in node.log()
+        assert "No space left" not in node.log()[earlier:]
 
 
 def test_a_new_leader_can_stop_a_large_write_that_the_former_one_never_began():
