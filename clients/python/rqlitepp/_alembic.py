@@ -18,6 +18,7 @@ from alembic.operations.batch import BatchOperationsImpl
 from alembic.runtime.migration import MigrationContext
 
 from ._alembic_batch import BatchRebuild, altered, definition
+from ._alembic_postgresql import CompatibleImpl
 from ._connection import Connection
 from ._definition import Table, folded, quoted
 from ._errors import Error
@@ -277,7 +278,8 @@ def _get_by_dialect(dialect: Any) -> Any:
 
     def create(dialect: Any, connection: Any, *arguments: Any, **options: Any) -> Any:
         is_live = isinstance(connection, sa.Connection)
-        kind = type("RqliteImpl", (RqliteImpl, registered), {}) if is_live else registered
+        bases = (CompatibleImpl, RqliteImpl) if dialect.means_postgresql else (RqliteImpl,)
+        kind = type("RqliteImpl", (*bases, registered), {}) if is_live else registered
         return kind(dialect, connection, *arguments, **options)
 
     return create if getattr(dialect, "driver", None) == "rqlitepp" else registered

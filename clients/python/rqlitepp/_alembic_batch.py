@@ -31,14 +31,15 @@ def definition(dialect: Any, column: Any) -> Column:
 def altered(dialect: Any, table: Table, column: Column, changes: dict[str, Any]) -> Column:
     """After alter_column() with these arguments, apart from its name."""
     if changes.get("type_") is not None:
-        typed = definition(dialect, sa.Column("c", changes["type_"]))
+        typed = definition(dialect, sa.Column(column.plain_name or "c", changes["type_"]))
         column = table.with_type(column, typed.type)
         if typed.clause("COLLATE") or _has_collation(dialect, changes.get("existing_type")):
             column = column.with_clause("COLLATE", typed.clause("COLLATE"))
     if changes.get("nullable") is not None:
         column = column.with_not_null(not changes["nullable"])
     if (default := changes.get("server_default", False)) is not False:
-        with_default = definition(dialect, sa.Column("c", sa.Integer, server_default=default))
+        type_ = sa.Boolean if column.type == "BOOLEAN" else sa.Integer  # only a warning depends on it
+        with_default = definition(dialect, sa.Column(column.plain_name or "c", type_, server_default=default))
         column = column.with_clause("DEFAULT", with_default.clause("DEFAULT"))
     return column
 

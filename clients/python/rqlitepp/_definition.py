@@ -81,6 +81,12 @@ class Column:
         return _unquoted(self.name)
 
     @property
+    def plain_name(self) -> str:
+        """Without quotes, but in its own case."""
+        quote = self.name[-1]
+        return self.name[1:-1].replace(quote * 2, quote) if quote in "\"'`]" else self.name
+
+    @property
     def affinity(self) -> str:
         return _first_match(_AFFINITIES, self.type)
 
@@ -102,6 +108,10 @@ class Constraint:
     keyword: str
     text: str
     column: str = ""  # whose definition contains it; empty for a table constraint
+
+    @staticmethod
+    def parse(table_constraint: str) -> "Constraint":
+        return _table_constraints(table_constraint)[0]
 
     @property
     def name(self) -> str:
@@ -271,6 +281,14 @@ def normalized(sql: str) -> list[str]:
     return [token if token[0] == "'" else _unquoted(token) for token in _tokens(sql)]
 
 
+def unparenthesized(sql: str) -> str:
+    """Without the parentheses around the whole expression."""
+    sql = sql.strip()
+    while sql[:1] == "(" and len(list(_terms(sql))) == 1:
+        sql = sql[1:-1].strip()
+    return sql
+
+
 def names_in(expression: str) -> set[str]:
     """The columns that it uses. A keyword can also be a column's name, so the position of a word decides."""
     tokens = ["(", *_tokens(expression), ")"]
@@ -311,10 +329,7 @@ def _without_redundant_parentheses(tokens: list[str]) -> str:
             del kept[-2]
         else:
             kept.append(token)
-    text = " ".join(kept)
-    while text[:1] == "(" and len(list(_terms(text))) == 1:
-        text = text[1:-1].strip()
-    return text
+    return unparenthesized(" ".join(kept))
 
 
 def _table_constraints(element: str) -> list[Constraint]:

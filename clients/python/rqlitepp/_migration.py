@@ -36,10 +36,14 @@ def stored_table(connection: Connection, name: str) -> Table:
     return Table("".join(table), indexes, triggers)
 
 
-def has_child_rows(connection: Connection, table: str) -> bool:
+def child_tables(connection: Connection, table: str) -> list[str]:
     sql = """SELECT DISTINCT t.name FROM sqlite_schema t, pragma_foreign_key_list(t.name) k
              WHERE t.type = 'table' AND k."table" = ? COLLATE NOCASE"""
-    return any(query(connection, f"SELECT 1 FROM {quoted(name)} LIMIT 1") for (name,) in query(connection, sql, table))
+    return [name for (name,) in query(connection, sql, table)]
+
+
+def has_child_rows(connection: Connection, table: str) -> bool:
+    return any(query(connection, f"SELECT 1 FROM {quoted(name)} LIMIT 1") for name in child_tables(connection, table))
 
 
 @contextlib.contextmanager

@@ -1,0 +1,201 @@
+"""The values that DDL stores with compatibility=postgresql: server defaults, and the results of a change of type.
+
+Each has the encoding of a bound parameter of that type. A spelling that is not known to mean the same is refused.
+"""
+
+import contextlib
+import datetime
+import json
+import re
+import uuid
+from collections.abc import Callable
+from decimal import ROUND_HALF_UP, Decimal
+from typing import Any, NoReturn
+
+import sqlalchemy as sa
+from sqlalchemy.dialects.postgresql.base import PGDialect
+
+from .._compatibility import refusal
+from .._definition import normalized, unparenthesized
+
+# By the names of types in both databases. Any other type, such as an enum, is "text".
+_KINDS = {
+    "boolean": "BOOL(EAN)?",
+    "integer": r"(SMALL|BIG)?INT(EGER|\d)?",
+    "float": r"REAL|FLOAT\d?|DOUBLE",
+    "numeric": "NUMERIC|DECIMAL",
+    "timestamp": "DATETIME|TIMESTAMP(TZ)?",
+    "json": "JSON(B|_TEXT)?",
+    "binary": "BLOB|BYTEA",
+    **{kind: kind for kind in ("date", "time", "interval", "uuid")},
+}
+_TRUE, _FALSE = ("t", "true", "y", "yes", "on", "1"), ("f", "false", "n", "no", "off", "0")
+_NUMBER = r"[-+]?(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?"
+_TYPE = r'[\w."]+(?: varying| precision)?(?: ?\([\d, ]+\))?(?: with(?:out)? time zone)?'
+_UTC = "'utc'(?:::text)?"
+_CLOCK = r"(now|(transaction|statement|clock)_timestamp)\(\)|(current_|local)timestamp(\([3-6]\))?"
+_NOW = "strftime('%Y-%m-%d %H:%M:%f', 'now') || '000'"
+_NEW_UUID = "replace(gen_random_uuid(), '-', '')"
+_GENERATORS = {  # the type of each, and its SQL
+    rf"{_CLOCK}|timezone\({_UTC}, *({_CLOCK})\)": ("TIMESTAMP", _NOW),
+    "current_date": ("DATE", "CURRENT_DATE"),
+    "current_time|localtime": ("TIME", f"substr({_NOW}, 12)"),
+    r"(\w+\.)?(gen_random_uuid|uuid_generate_v4|uuidv4)\(\)": ("UUID", _NEW_UUID),
+    r"uuidv7\(\)": ("UUID", "replace(uuid7(), '-', '')"),
+}
+# By the old and the new kind. The result is NULL for a value that cannot be converted.
+_CONVERSIONS = {
+    ("boolean", "integer"): "{0}",
+    ("boolean", "text"): "CASE {0} WHEN 1 THEN 'true' WHEN 0 THEN 'false' END",
+    ("date", "text"): "{0}",
+    ("date", "timestamp"): "{0} || ' 00:00:00.000000'",
+    ("float", "integer"): "CASE WHEN abs({0} - round({0})) = 0.5 THEN 2 * round({0} / 2) ELSE round({0}) END",
+    ("float", "numeric"): "CAST(printf('%.15g', {0}) AS NUMERIC)",
+    ("integer", "boolean"): "{0} <> 0",
+    ("integer", "float"): "{0}",
+    ("integer", "numeric"): "{0}",
+    ("integer", "text"): "CAST({0} AS TEXT)",
+    ("numeric", "float"): "{0}",
+    ("numeric", "integer"): "CASE typeof({0}) WHEN 'integer' THEN {0} ELSE round({0}) END",
+    ("text", "boolean"): (
+        f"CASE WHEN lower(trim({{0}})) IN {_TRUE} THEN 1 WHEN lower(trim({{0}})) IN {_FALSE} THEN 0 END"
+    ),
+    ("text", "date"): "CASE WHEN date({0}, '+0 days') = {0} THEN {0} END",
+    ("text", "float"): f"CASE WHEN trim({{0}}) REGEXP '^{_NUMBER}$' THEN CAST({{0}} AS REAL) END",
+    ("text", "integer"): r"CASE WHEN trim({0}) REGEXP '^[-+]?[0-8]?\d{{1,18}}$' THEN CAST({0} AS INTEGER) END",
+    ("text", "json"): "CASE WHEN json_valid({0}) THEN {0} END",
+    ("text", "numeric"): r"CASE WHEN trim({0}) REGEXP '^[-+]?\d+(\.\d*)?$' AND length({0}) < 17 THEN {0} + 0 END",
+    ("text", "timestamp"): (
+        r"CASE WHEN {0} REGEXP '^.{{10}}[ T\d:.]*(Z|\+[0:]+)?$' THEN datetime_us(unixepoch_us({0})) END"
+    ),
+    ("text", "uuid"): "replace(uuid_str({0}), '-', '')",
+    ("timestamp", "date"): "substr({0}, 1, 10)",
+    ("timestamp", "time"): "substr({0}, 12)",
+    ("uuid", "text"): "uuid_str({0})",
+}
+
+POSTGRESQL = PGDialect(paramstyle="named")
+POSTGRESQL._backslash_escapes = False
+
+
+def refuse(construct: str, advice: str = "") -> NoReturn:
+    raise sa.exc.CompileError(refusal(construct, advice))
+
+
+def literal(text: str) -> str:
+    return "'" + text.replace("'", "''") + "'"
+
+
+def kind_of(type_name: str) -> str:
+    return next((kind for kind, names in _KINDS.items() if re.match(rf"(?i)({names})\b", type_name)), "text")
+
+
+def as_written(default: Any) -> str:
+    """The SQL that PostgreSQL would get for a server default."""
+    return str(POSTGRESQL.ddl_compiler(POSTGRESQL, None).render_default_string(default))
+
+
+def default_sql(written: str, type_name: str) -> str | None:
+    """None if `written` is neither a constant nor a known function."""
+    operand, types = _without_casts(written)
+    if operand.upper() == "NULL":
+        return "NULL"
+    if any(sql in operand for _, sql in _GENERATORS.values() if "(" in sql) or re.fullmatch(r"[xX]'\w*'", operand):
+        return f"({operand})"  # from the reflection of such a default
+    with contextlib.suppress(ValueError, ArithmeticError, KeyError):
+        if generator := _generator(operand):
+            return f"({_converted(generator[1], [generator[0], *types, type_name], '')})"
+        if not re.fullmatch(rf"(?i)('[^']*')+|{_NUMBER}|true|false", operand):
+            return None
+        text = operand[1:-1].replace("''", "'") if operand[0] == "'" else operand.lower()
+        if all(kind_of(one) == kind_of(type_name) for one in types):
+            return _constant(text, types[0] if types and kind_of(type_name) == "timestamp" else type_name)
+        return f"({_converted(_constant(text, types[0]), [*types, type_name], 'a default')})"
+    return None
+
+
+def conversion(value: str, column: str, old_type: str, new_type: str, using: str | None = None) -> str:
+    """The SQL for the new `value` of a column whose type changes. It fails for a value that cannot be converted."""
+    operand, types = _without_casts(using or column)
+    if normalized(operand) == normalized(column):
+        return _converted(value, [old_type, *types, new_type], f"a value of {column}")
+    return default_sql(str(using), new_type) or refuse(
+        f"postgresql_using={using!r}", "cast only the column itself, or fill a new column with an UPDATE"
+    )
+
+
+def _converted(value: str, types: list[str], subject: str) -> str:
+    """`subject` names the value in an error. It is empty if the conversion cannot fail."""
+    for old, new in zip(types, types[1:], strict=False):
+        kinds = kind_of(old), kind_of(new)
+        template = "{0}" if kinds[0] == kinds[1] else _CONVERSIONS.get(kinds)
+        if template is None:
+            refuse(f"converting {old} to {new}", "fill a new column with an UPDATE")
+        if template != "{0}":
+            result, error = template.format(f"({value})"), literal(f"cannot convert {subject} to {new}: ")
+            checked = f"CASE WHEN ({value}) IS NOT NULL THEN coalesce({result}, raise_error({error} || ({value}))) END"
+            value = checked if subject else result
+        if (scale := _scale(new)) is not None and scale != _scale(old):  # round() alone takes 2.675 for 2.67499...
+            rounded = f"round(printf('%.15g', ({value}) * 1e{scale})) / 1e{scale}"
+            value = f"CASE WHEN ({value}) + 0.0 <> round({value}, {scale}) THEN {rounded} ELSE {value} END"
+    return value
+
+
+def _without_casts(sql: str) -> tuple[str, list[str]]:
+    """The operand, and the types that it is cast to. All times are in UTC, so a conversion to UTC does nothing."""
+    sql = unparenthesized(sql)
+    for pattern in rf"(.+)::\s*({_TYPE})", rf"CAST ?\((.+) AS ({_TYPE})\)", rf"(.+) AT TIME ZONE {_UTC}":
+        if (match := re.fullmatch(pattern, sql, re.I | re.S)) and not re.search(r"[\w)] *[-+] *'[^']+'$", match[1]):
+            operand, types = _without_casts(match[1])
+            return operand, [*types, *match.groups()[1:]]
+    typed = re.fullmatch(r"(?i)(interval|date|time|timestamp) ('[^']*')", sql)
+    return (typed[2], [typed[1]]) if typed else (sql, [])
+
+
+def _generator(sql: str) -> tuple[str, str] | None:
+    if shifted := re.fullmatch(rf"(?i)(?:{_CLOCK}) *(?P<sign>[-+]) *(interval )?'(?P<by>[^']+)'(::interval)?", sql):
+        microseconds = _duration(shifted["by"]) // datetime.timedelta.resolution
+        return "TIMESTAMP", f"datetime_us(unixepoch_us({_NOW}) {shifted['sign']} {microseconds})"
+    return next((result for pattern, result in _GENERATORS.items() if re.fullmatch(pattern, sql, re.I)), None)
+
+
+def _scale(type_name: str) -> int | None:
+    match = re.fullmatch(r"(?i)(?:NUMERIC|DECIMAL) ?\(\d+(?:, *(\d+))?\)", type_name)
+    return int(match[1] or 0) if match else None
+
+
+def _duration(text: str) -> datetime.timedelta:
+    """Months and years have no fixed length."""
+    units = "".join(rf"(?:(?P<{unit}s>\d+) *{unit}s? *)?" for unit in ("week", "day", "hour", "minute", "second"))
+    spelled_out = re.sub(r"(\d+):(\d\d):(\d\d)$", r"\1 hours \2 minutes \3 seconds", text.lower())
+    if not (match := re.fullmatch(units + "0?", spelled_out)):
+        raise ValueError(text)
+    return datetime.timedelta(**{unit: int(count) for unit, count in match.groupdict("0").items()})
+
+
+def _constant(text: str, type_name: str) -> str:
+    kind, scale = kind_of(type_name), _scale(type_name)
+    if kind in ("integer", "float", "numeric") and re.fullmatch(_NUMBER, text):
+        scale = 0 if kind == "integer" else scale
+        number = Decimal(text) if scale is None else Decimal(text).quantize(Decimal(10) ** -scale, ROUND_HALF_UP)
+        return f"{number.normalize():f}"
+    if kind == "timestamp":
+        time = datetime.datetime.fromisoformat(text)
+        if time.tzinfo and re.search("(?i)TZ|WITH TIME", type_name):  # a timestamp without a zone ignores the offset
+            time = time.astimezone(datetime.UTC)
+        return literal(time.replace(tzinfo=None).isoformat(" ", "microseconds"))
+    if kind == "binary" and "\\" not in text.removeprefix("\\x"):
+        data = bytes.fromhex(text[2:]) if text.startswith("\\x") else text.encode()
+        return f"(x'{data.hex()}')"
+    return _ENCODERS[kind](text)
+
+
+_ENCODERS: dict[str, Callable[[str], str]] = {
+    "boolean": lambda text: (dict.fromkeys(_TRUE, "1") | dict.fromkeys(_FALSE, "0"))[text.strip().lower()],
+    "date": lambda text: literal(str(datetime.datetime.fromisoformat(text).date())),
+    "interval": lambda text: _constant(str(datetime.datetime(1970, 1, 1) + _duration(text)), "TIMESTAMP"),
+    "json": lambda text: literal(json.dumps(json.loads(text))),
+    "text": literal,
+    "time": lambda text: literal(f"{datetime.time.fromisoformat(text):%H:%M:%S.%f}"),
+    "uuid": lambda text: literal(uuid.UUID(text).hex),
+}
