@@ -11,7 +11,7 @@ from types import SimpleNamespace
 from typing import Any, TypeVar
 
 from sqlalchemy import event, exc, pool
-from sqlalchemy.dialects.sqlite.base import SQLiteCompiler, SQLiteDialect, SQLiteExecutionContext
+from sqlalchemy.dialects.sqlite.base import SQLiteDialect, SQLiteExecutionContext
 from sqlalchemy.engine import URL, Engine
 from sqlalchemy.util import await_only
 
@@ -20,6 +20,7 @@ import rqlitepp
 from . import _compatibility, _insert_id, _read_committed, _url
 from ._http import Steps
 from ._session import Session
+from ._sqlalchemy import plain, values, writes
 from ._sqlalchemy.ddl import DDLCompiler, TypeCompiler
 from ._streams import StreamTransport
 
@@ -27,21 +28,6 @@ T = TypeVar("T")
 
 with contextlib.suppress(ImportError):  # Alembic is optional, and the application may import it later
     importlib.import_module("rqlitepp._alembic")
-
-
-class _Compiler(SQLiteCompiler):
-    def for_update_clause(self, select: Any, **options: Any) -> str:
-        """There is only one lock, so the other options make no difference."""
-        return " FOR UPDATE NOWAIT" if select._for_update_arg.nowait else " FOR UPDATE"
-
-    def visit_regexp_match_op_binary(self, binary: Any, operator: Any, **options: Any) -> str:
-        """The server's REGEXP does not return NULL, so its negation would match rows that have none."""
-        text, pattern = (self.process(side, **options) for side in (binary.left, binary.right))
-        match = super().visit_regexp_match_op_binary(binary, operator, **options)
-        return f"CASE WHEN ({text}) IS NOT NULL AND ({pattern}) IS NOT NULL THEN {match} END"
-
-    def visit_not_regexp_match_op_binary(self, binary: Any, operator: Any, **options: Any) -> str:
-        return f"(NOT {self.visit_regexp_match_op_binary(binary, operator, **options)})"
 
 
 class _ExecutionContext(SQLiteExecutionContext):
@@ -83,6 +69,15 @@ class _ExecutionContext(SQLiteExecutionContext):
         self._key_rows = rows
 
 
+class _CompatibleContext(_ExecutionContext):
+    @classmethod
+    def _init_compiled(cls, *arguments: Any, **options: Any) -> Any:
+        """This is the first place that sees both the cached statement and the values of this execution."""
+        compiled, parameters, _, extracted = arguments[4:8]
+        compiled = compiled.specialize(parameters, extracted, options.get("param_dict"))
+        return super()._init_compiled(*arguments[:4], compiled, *arguments[5:], **options)
+
+
 def _on_checkin(dbapi_connection: object, record: object) -> None:
     if isinstance(dbapi_connection, rqlitepp.Connection):  # None after an invalidation
         dbapi_connection._session.return_to_pool()
@@ -90,9 +85,11 @@ def _on_checkin(dbapi_connection: object, record: object) -> None:
 
 class Dialect(SQLiteDialect):
     execution_ctx_cls = _ExecutionContext
-    statement_compiler = _Compiler
+    statement_compiler: type[plain.LockingCompiler] = plain.Compiler
+    colspecs = plain.COLSPECS
     ddl_compiler = DDLCompiler
     type_compiler_cls = TypeCompiler
+    ischema_names = SQLiteDialect.ischema_names | {"JSON_TEXT": SQLiteDialect.ischema_names["JSON"]}
     means_postgresql = False
     _serializable_mode = ""
     _has_checked_ids = False
@@ -107,6 +104,9 @@ class Dialect(SQLiteDialect):
         if compatibility is not None:
             self.means_postgresql = _compatibility.is_postgresql(compatibility)
         super().__init__(**options)
+        if self.means_postgresql:
+            self.statement_compiler, self.colspecs = writes.Compiler, values.COLSPECS
+            self.execution_ctx_cls = _CompatibleContext
 
     @classmethod
     def import_dbapi(cls) -> Any:
@@ -132,7 +132,8 @@ class Dialect(SQLiteDialect):
         first = [str(_url.Node(url.host, url.port or 4001))] if url.host else []
         hosts = ",".join([*first, *url.normalized_query.get("host", ())]) or "localhost"
         address = _url.join(hosts, url.database, url.username, url.password, options.pop("tls", False))
-        if (self._on_connect_isolation_level or "").upper().replace("_", " ") == _read_committed.MODE:
+        level = (self._on_connect_isolation_level or "").upper().replace("_", " ")
+        if self.means_postgresql or level == _read_committed.MODE:
             options.setdefault("foreign_keys", "on")  # also for connections at another level
         return [address], {"autocommit": False, **options}
 

@@ -1,0 +1,231 @@
+"""The layer of the compiler that gives calls, operators and casts PostgreSQL's meaning, or refuses them."""
+
+import re
+from functools import partial
+from typing import Any
+
+import sqlalchemy as sa
+from sqlalchemy.sql import operators
+
+from .._compatibility import like_as_glob
+from . import analysis, casts, documents, kinds, patterns, signatures, values
+from .analysis import kind_of, unwrap
+from .parameters import ParameterCompiler
+
+Options = dict[str, Any]
+
+_SQL_LENGTH_MAX = 2_000_000  # templates repeat their operands, so nesting multiplies the length
+_LIKE = re.compile(r"(not[_ ])?(i)?(like|contains|startswith|endswith)(?:_op)?")
+_AFFIXES = {"like": ("", ""), "contains": ("%", "%"), "startswith": ("", "%"), "endswith": ("%", "")}
+_MIRRORED = {"<": ">", "<=": ">=", ">": "<", ">=": "<=", "=": "=", "!=": "!=", "is": "is", "is not": "is not"}
+# CURRENT_TIMESTAMP has stored times without a fraction. Such a time sorts directly before its long form.
+_STORED_TIME_COMPARISONS = {
+    "=": "{0} IN ({1}, replace({1}, '.000000', ''))",
+    "!=": "{0} NOT IN ({1}, replace({1}, '.000000', ''))",
+    "<": "{0} < replace({1}, '.000000', '')",
+    ">=": "{0} >= replace({1}, '.000000', '')",
+}
+_TRANSLATED = operators.custom_op("translated")
+
+
+def _is_column(element: Any) -> bool:
+    return isinstance(unwrap(element), sa.ColumnClause) and not analysis.raw_sql(unwrap(element))
+
+
+def _common_kind(construct: str, *operands: Any) -> str:
+    given = [kind_of(operand) for operand in operands]
+    return kinds.common(given) or kinds.refuse(f"{construct} of {' and '.join(given)}", "add a cast")
+
+
+def _encode_list(kind: str, items: list[Any]) -> list[Any]:
+    encoded = [values.encode(kind, item) for item in items]
+    return encoded + [item[:19] for item in encoded if kind in kinds.TIMESTAMPS and item and item.endswith(".000000")]
+
+
+class ExpressionCompiler(ParameterCompiler):
+    def operand(self, element: Any, options: Options, kind: str = "unknown") -> str:
+        """SQL that needs no further parentheses, converted to the kind if both kinds are known."""
+        options = {**options, "add_to_result_map": None, "within_columns_clause": False}
+        source, inner = kind if kind == "unknown" else kind_of(element), unwrap(element)
+        if source == "literal" and kind not in ("text", "enum") and self.is_derivable(inner):
+            return self.derive(inner, partial(values.encode, kind), options)
+        sql: str = self.process(element, **options)
+        if len(sql) > _SQL_LENGTH_MAX:
+            kinds.refuse("an expression that is nested this deeply", "compute a part of it in a subquery")
+        is_enclosed = element.__visit_name__ in ("grouping", "tuple") or re.fullmatch(r'[\w."]+|%\(\w+\)s', sql)
+        sql = sql if is_enclosed else f"({sql})"
+        return sql if source == "unknown" else casts.convert(sql, source, kind)
+
+    def visit_cast(self, cast: Any, **options: Any) -> str:
+        kind = kinds.of_type(cast.type)
+        if kind == "unknown":
+            kinds.refuse(f"a cast to {cast.type!r}")
+        if self.is_derivable(cast.clause) and kind in ("integer", "text") and cast.clause.type is cast.type:
+            convert = partial(values.fit, kinds.stored_type(cast.type))  # the value can have any Python type
+            return casts.restrict(f"CAST({self.derive(cast.clause, convert, options)} AS {kind})", cast.type)
+        sql = self.operand(cast.clause, options, kind)
+        if kind_of(cast.clause) == "unknown":
+            sql = casts.convert(sql, "unknown", kind)
+        return casts.restrict(sql, cast.type)
+
+    def visit_case(self, case: Any, **options: Any) -> str:
+        kind, parts = _common_kind("CASE", *analysis.case_results(case)), []
+        tested = "unknown"
+        if case.value is not None:
+            tested = _common_kind("CASE", case.value, *(test for test, _ in case.whens))
+            parts.append(self.operand(case.value, options, tested))
+        for test, result in case.whens:
+            parts.append(f"WHEN {self.operand(test, options, tested)} THEN {self.operand(result, options, kind)}")
+        if case.else_ is not None:
+            parts.append(f"ELSE {self.operand(case.else_, options, kind)}")
+        return f"CASE {' '.join(parts)} END"
+
+    def visit_function(self, function: Any, add_to_result_map: Any = None, **options: Any) -> str:
+        name, arguments = function.name.lower(), list(function.clauses)
+        clauses = {"d": "", "o": options.pop("aggregate_order", ""), "w": options.pop("window", "")}
+        if add_to_result_map:
+            add_to_result_map(function.name, function.name, (function.name, function), function.type)
+        if arguments and unwrap(arguments[-1]).__visit_name__ == "aggregate_order_by":
+            ordered = unwrap(arguments[-1])
+            arguments[-1], clauses["o"] = ordered.target, self.ordering([ordered.order_by], options)
+        if arguments and (distinct := analysis.distinct_operand(unwrap(arguments[0]))) is not None:
+            arguments[0], clauses["d"] = distinct, "DISTINCT "
+            casts.require_order(kind_of(distinct))
+        if (distinct := analysis.distinct_operand(function)) is not None:
+            return "DISTINCT " + self._compared(distinct, kind_of(distinct), options)
+        if function.packagenames == ("sqlite",) or signatures.SQLITE_FUNCTIONS.fullmatch(name):
+            listed = ", ".join(self.operand(argument, options) for argument in arguments)
+            return "{0}({d}{1}{o}){w}".format(self.preparer.quote(name), listed, **clauses)
+        name = ".".join([*function.packagenames, name]).removeprefix("pg_catalog.")
+        return self._call(name, arguments, clauses, options)
+
+    def _call(self, name: str, arguments: list[Any], clauses: dict[str, str], options: Options) -> str:
+        given = [kind_of(argument) for argument in arguments]
+        construct = f"{name if name[0].isalpha() else f'the operator {name} '}({', '.join(given)})"
+        found = signatures.resolve(name, given)
+        if found is None or (any(clauses.values()) and "{w}" not in str(found.template)):
+            kinds.refuse(construct, "replace raw SQL, or give it a type" if "unknown" in given else "")
+        rendered = [
+            self.constant(argument, construct, parameter == "document", options)
+            if parameter in ("constant", "document")
+            else self._argument(argument, parameter, found.common, options)
+            for argument, parameter in zip(arguments, found.parameters, strict=True)
+        ]
+        if None in rendered:
+            return "NULL"
+        template = found.template
+        sql = template.format(*rendered, **clauses) if isinstance(template, str) else template(*rendered)
+        sql = casts.unrank(found.common, sql) if found.result == "ranked" else sql
+        return sql if re.fullmatch(r"\w+\([^()]*\)", sql) else f"({sql})"
+
+    def _argument(self, element: Any, parameter: str, common: str, options: Options) -> str:
+        if parameter == "any":
+            return str(self.process(element, **options))
+        if parameter == "member":
+            return documents.from_sql(self.operand(element, options), kind_of(element))
+        kind = {"T": common, "ranked": common, "string": "text", "printed": "text"}
+        sql = self.operand(element, options, kind.get(parameter, parameter))
+        if parameter == "printed" and kind_of(element) == "boolean":
+            return f"substr({sql}, 1, 1)"
+        return casts.rank(common, sql) if parameter == "ranked" else sql
+
+    def visit_extract(self, element: Any, **options: Any) -> Any:
+        return self.process(analysis.rewrite(element), **{**options, "add_to_result_map": None})
+
+    def _visit_as_call(self, element: Any, operator: Any, **options: Any) -> Any:
+        return self.visit_extract(element, **options)
+
+    visit_neg_unary_operator = visit_concat_op_expression_clauselist = _visit_as_call
+    visit_add_expression_clauselist = visit_mul_expression_clauselist = _visit_as_call
+
+    def visit_binary(self, binary: Any, override_operator: Any = None, **options: Any) -> Any:
+        """The base class records which tables are joined, and then calls visit_custom_op_binary()."""
+        if binary.operator is operators.function_as_comparison_op:
+            return super().visit_binary(binary, **options)
+        return super().visit_binary(binary, _TRANSLATED, **options)
+
+    def visit_custom_op_binary(self, binary: Any, operator: Any, **options: Any) -> Any:
+        name, left, right = analysis.operator_name(binary.operator), binary.left, binary.right
+        negation = "NOT " if name.startswith("not") else ""
+        if isinstance(unwrap(right), sa.CollectionAggregate):
+            kinds.refuse("ANY or ALL", "use in_() or not_in()")
+        if like := _LIKE.fullmatch(name):
+            return self._like(binary, negation, bool(like[2]), _AFFIXES[like[3]], options)
+        if name in ("in_op", "not_in_op"):
+            return self._in(left, negation, right, options)
+        if name in ("between_op", "not_between_op"):
+            bounds = list(unwrap(right).clauses)
+            ranges = (
+                f"{self._compare(left, '>=', low, options)} AND {self._compare(left, '<=', high, options)}"
+                for low, high in ([bounds, bounds[::-1]] if binary.modifiers.get("symmetric") else [bounds])
+            )
+            return f"{negation}({' OR '.join(ranges)})"
+        if name == "collate":
+            collation = "BINARY" if right.collation in ("C", "POSIX") else self.process(right, **options)
+            return f"{self.operand(left, options)} COLLATE {collation}"
+        if name in _MIRRORED and (name not in ("=", "!=") or kind_of(left) not in kinds.JSON):
+            return self._compare(left, name, right, options)
+        return self._visit_as_call(binary, operator, **options)
+
+    def _compare(self, left: Any, sign: str, right: Any, options: Options) -> str:
+        """Leaves a column as it is where possible, so that its index applies."""
+        if isinstance(unwrap(right), sa.Null):
+            return f"{self.operand(left, options)} {sign.upper()} NULL"
+        if isinstance(left, sa.Tuple) and isinstance(right, sa.Tuple):
+            pairs = [self._comparable(a, sign, b, options) for a, b in zip(left.clauses, right.clauses, strict=True)]
+            return f" {sign.upper()} ".join(f"({', '.join(side)})" for side in zip(*pairs, strict=True))
+        template = f"{{0}} {sign.upper()} {{1}}"
+        if _is_column(right) and not _is_column(left) and kind_of(right) in kinds.TEMPORAL:
+            return self._compare(right, _MIRRORED[sign], left, options)
+        kind = kind_of(left)
+        if isinstance(kind, kinds.EnumKind) and sign[0] in "<>" and isinstance(right, sa.BindParameter):
+            label = self.constant(right, "a comparison", True, options)
+            if label in kind.labels:
+                cut = kind.labels.index(label) + (sign in ("<=", ">"))
+                if labels := kind.labels[:cut] if sign[0] == "<" else kind.labels[cut:]:
+                    return f"{self.operand(left, options)} IN ({', '.join(map(values.quote, labels))})"
+        if _is_column(left) and not _is_column(right) and kind in kinds.TIMESTAMPS:
+            template = _STORED_TIME_COMPARISONS.get(sign, template)
+        return template.format(*self._comparable(left, sign, right, options))
+
+    def _comparable(self, left: Any, sign: str, right: Any, options: Options) -> list[str]:
+        kind = _common_kind("a comparison", left, right)
+        if kind in kinds.TIMESTAMPS and kind_of(left) == "date":
+            moment = casts.convert(self.operand(right, options), "date", kind)
+            return [self.operand(left, options), f"replace({moment}, ' 00:00:00.000000', '')"]
+        sides = [self._compared(side, kind, options) for side in (left, right)]
+        return [casts.rank(kind, side) for side in sides] if sign[0] in "<>" else sides
+
+    def _compared(self, element: Any, kind: str, options: Options) -> str:
+        sql = self.operand(element, options, "unknown" if kind_of(element) in kinds.NUMBERS else kind)
+        casts.require_order(kind)
+        return sql
+
+    def _in(self, left: Any, negation: str, right: Any, options: Options) -> str:
+        inner = unwrap(right)
+        is_list = inner.__visit_name__ == "clauselist"
+        members = list(inner.clauses) if is_list else [right]
+        kind = "unknown" if isinstance(left, sa.Tuple) else _common_kind("IN", left, *members)
+        if is_list and not isinstance(left, sa.Tuple):
+            listed = f"({', '.join(self._compared(member, kind, options) for member in members)})"
+        elif self.is_derivable(inner) and kind not in ("text", "enum", "bytea", "unknown"):
+            listed = self.derive(inner, partial(_encode_list, kind), options)
+        elif kind in kinds.TIMESTAMPS and kind_of(right) == "date":
+            kinds.refuse("IN of a timestamp and a subquery of dates", "add a cast")
+        else:
+            listed = self.process(right, **options)
+        return f"({self._compared(left, kind, options)} {negation}IN {listed})"
+
+    def _like(self, binary: Any, negation: str, ignores_case: bool, affixes: tuple[str, str], options: Options) -> str:
+        escape = "\\" if binary.modifiers.get("escape") is None else binary.modifiers["escape"]
+        if kind_of(binary.left) not in ("text", "literal", "unknown"):
+            kinds.refuse(f"LIKE on the type {kind_of(binary.left)}", "add a cast")
+        text, pattern = self.operand(binary.left, options), unwrap(binary.right)
+        if escape and self.is_derivable(pattern) and kind_of(pattern) in ("literal", "unknown"):
+            glob = self.derive(pattern, lambda value: like_as_glob(str(value).join(affixes), escape), options)
+        else:
+            middle = self.operand(binary.right, options, "text")
+            glob = patterns.glob_in_sql(f"'{affixes[0]}' || {middle} || '{affixes[1]}'", escape)
+        if ignores_case:
+            text, glob = f"unicode_lower({text})", f"unicode_lower({glob})"
+        return f"{text} {negation}GLOB {glob}"

@@ -1,0 +1,242 @@
+"""Parameters and results as psycopg has them in a session in UTC, in the encodings of SQLAlchemy's SQLite dialect."""
+
+import json
+import math
+import re
+import uuid
+from collections.abc import Callable
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import ROUND_HALF_UP, Context, Decimal
+from typing import Any
+
+from sqlalchemy import types
+from sqlalchemy.dialects import postgresql, sqlite
+from sqlalchemy.dialects.sqlite.base import SQLiteDialect
+
+from .._errors import DataError
+from . import kinds
+
+Processor = Callable[[Any], Any]
+
+BOOLEANS = {
+    **dict.fromkeys(("t", "tr", "tru", "true", "y", "ye", "yes", "on", "1"), 1),
+    **dict.fromkeys(("f", "fa", "fal", "fals", "false", "n", "no", "of", "off", "0"), 0),
+}
+UUID_PATTERN = r"(?i)^(?:(?:[0-9a-f]{4}-?){7}[0-9a-f]{4}|\{(?:[0-9a-f]{4}-?){7}[0-9a-f]{4}\})$"
+_EPOCH = datetime.fromisoformat("1970-01-01")
+_QUANTITY = r"\s*([-+]?\d+(?:\.\d+)?)\s*(week|day|hour|minute|second|millisecond|microsecond)s?\s*"
+
+
+def quote(text: str) -> str:
+    """A string in SQL. SQLAlchemy also searches strings for its placeholders."""
+    if re.search(r"%\(|__\[|\x00", text):
+        return f"CAST(x'{text.encode().hex()}' AS TEXT)"
+    return "'" + text.replace("'", "''") + "'"
+
+
+def _timestamp(value: Any, has_zone: bool = True) -> str:
+    if isinstance(value, str):
+        value = datetime.fromisoformat(value.strip())
+        value = value if has_zone else value.replace(tzinfo=None)
+    moment = value if isinstance(value, datetime) else datetime.combine(value, time())
+    return datetime.isoformat((moment - (moment.utcoffset() or timedelta())).replace(tzinfo=None), " ", "microseconds")
+
+
+def _time(value: Any) -> str:
+    clock = time.fromisoformat(value) if isinstance(value, str) else value
+    return time.isoformat(clock.replace(tzinfo=None), "microseconds")
+
+
+def _interval(value: Any) -> str:
+    if isinstance(value, str):
+        if re.sub(_QUANTITY, "", value.lower()) or not value:
+            kinds.refuse(f"the interval {value!r}", "use a timedelta")
+        parts = re.findall(_QUANTITY, value.lower())
+        value = sum((timedelta(**{unit + "s": float(count)}) for count, unit in parts), timedelta())
+    return _timestamp(_EPOCH + value)
+
+
+def _uuid(value: Any) -> str:
+    if not re.fullmatch(UUID_PATTERN, str(value)):
+        raise ValueError(value)
+    return re.sub("[-{}]", "", str(value)).lower()
+
+
+def _number(value: Any) -> float:
+    if math.isnan(float(value)):
+        kinds.refuse("NaN", "SQLite would store NULL")
+    is_whole = not isinstance(value, float) and abs(Decimal(value)) < 2**63 and Decimal(value) % 1 == 0
+    return int(Decimal(value)) if is_whole else float(value)
+
+
+_ENCODERS: dict[str, Processor] = {
+    "timestamptz": _timestamp,
+    "timestamp": lambda value: _timestamp(value, has_zone=False),
+    "date": lambda value: _timestamp(value, has_zone=False)[:10],
+    "time": _time,
+    "interval": _interval,
+    "elapsed": _interval,
+    "uuid": _uuid,
+    "integer": lambda value: int(value) if isinstance(value, str) else value,
+    "numeric": _number,
+    "float": lambda value: float(_number(value)),
+    "boolean": lambda value: BOOLEANS[str(value).strip().lower()],
+    "json": lambda value: (json.loads(value), value)[1],
+    "jsonb": lambda value: json.dumps(json.loads(value)),
+}
+_CLASSES = {
+    datetime: "timestamp",
+    date: "date",
+    time: "time",
+    timedelta: "interval",
+    uuid.UUID: "uuid",
+    Decimal: "numeric",
+}
+
+
+def encode(kind: str, value: Any) -> Any:
+    """Accepts a Python object or its text."""
+    if value is None:
+        return None
+    if kind not in _ENCODERS:
+        kinds.refuse(f"a value of the type {kind}")
+    try:
+        return _ENCODERS[kind](value)
+    except (ValueError, KeyError, ArithmeticError):
+        raise DataError(f'invalid input syntax for type {kind}: "{value}"') from None
+
+
+def encode_untyped(value: Any) -> Any:
+    return next((encode(kind, value) for base, kind in _CLASSES.items() if isinstance(value, base)), value)
+
+
+def fit(type_: Any, value: Any) -> Any:
+    """Rounds or converts an encoded value, as PostgreSQL does when it stores the value in a column."""
+    if isinstance(type_, types.String) and isinstance(value, uuid.UUID):
+        return value.hex if type_.length == 32 else str(value)  # a UUID column is reflected as CHAR(32)
+    if isinstance(type_, types.String) and isinstance(value, bool | Decimal):
+        return str(value).lower() if isinstance(value, bool) else f"{value:f}"
+    if isinstance(type_, types.Integer):
+        value = int(value.to_integral_value(ROUND_HALF_UP)) if isinstance(value, Decimal) else value
+        return round(value) if isinstance(value, float) else encode("integer", value)
+    if value is None or not isinstance(type_, types.Numeric) or not type_.precision:
+        return value
+    try:
+        return _number(Context(type_.precision, ROUND_HALF_UP).quantize(Decimal(str(value)), _unit(type_.scale)))
+    except ArithmeticError:
+        raise DataError("numeric field overflow") from None
+
+
+def _unit(scale: int | None) -> Decimal:
+    return Decimal(1).scaleb(-(scale or 0))
+
+
+def nullable(convert: Processor) -> Processor:
+    return lambda value: None if value is None else convert(value)
+
+
+class _Encoded:
+    def bind_processor(self, dialect: Any) -> Processor:
+        kind = kinds.of_type(self)
+        return lambda value: encode(kind, value)
+
+    def literal_processor(self, dialect: Any) -> Processor:
+        return lambda value: repr(encode(kinds.of_type(self), value))  # these encodings contain no quotes
+
+
+class _DateTime(_Encoded, sqlite.DATETIME):
+    def result_processor(self, dialect: Any, coltype: Any) -> Processor:
+        def decode(text: str) -> datetime:
+            moment = datetime.fromisoformat(text)
+            return (moment.astimezone(UTC) if moment.tzinfo else moment).replace(tzinfo=UTC if self.timezone else None)
+
+        return nullable(decode)
+
+
+class _Date(_Encoded, sqlite.DATE):
+    pass
+
+
+class _Time(_Encoded, sqlite.TIME):
+    pass
+
+
+class _Uuid(_Encoded, types.Uuid):
+    pass
+
+
+class _Interval(_Encoded, types.Interval):
+    cache_ok = True
+
+    def result_processor(self, dialect: Any, coltype: Any) -> Processor:
+        return nullable(lambda text: datetime.fromisoformat(text) - _EPOCH)
+
+
+class _Number(_Encoded):
+    asdecimal: bool
+    scale: int | None
+
+    def result_processor(self, dialect: Any, coltype: Any) -> Processor:
+        """A product or quotient has the type of its operand, so the scale is only a minimum."""
+
+        def decode(value: Any) -> Decimal:
+            number = Decimal(f"{value:.15g}" if isinstance(value, float) else value)
+            padded = Decimal(f"{Decimal(str(value)):.{max(self.scale or 0, 0)}f}")
+            is_noise = self.scale is not None and number.is_finite() and abs(padded - number) < _unit(self.scale + 9)
+            return padded if is_noise or float(padded) == value else number
+
+        return nullable(decode if self.asdecimal else float)
+
+
+class _Numeric(_Number, types.Numeric):
+    pass
+
+
+class _Float(_Number, types.Float):
+    pass
+
+
+class StoredDecimal(types.TypeDecorator):
+    """Reads a column. Without the option, values were not rounded when they were stored, but when they were read."""
+
+    impl = types.Numeric
+    cache_ok = True
+
+    def process_result_value(self, value: Any, dialect: Any) -> Any:
+        return value and Decimal(f"{value:.{self.impl.scale}f}")
+
+
+class _Array(_Encoded, types.ARRAY):
+    def result_processor(self, dialect: Any, coltype: Any) -> Processor:
+        return nullable(lambda _: kinds.refuse("a value of the type array", "declare the column as JSON"))
+
+
+COLSPECS = {
+    **SQLiteDialect.colspecs,
+    **{own: own for own in (sqlite.DATETIME, sqlite.DATE, sqlite.TIME)},  # they can have another storage format
+    types.DateTime: _DateTime,
+    types.Date: _Date,
+    types.Time: _Time,
+    types.Uuid: _Uuid,
+    types.Interval: _Interval,
+    postgresql.INTERVAL: _Interval,
+    types.Numeric: _Numeric,
+    types.Float: _Float,
+    types.ARRAY: _Array,
+}
+RESULT_TYPES = {
+    "timestamptz": types.DateTime(timezone=True),
+    "timestamp": types.DateTime(),
+    "date": types.Date(),
+    "time": types.Time(),
+    "interval": types.Interval(),
+    "elapsed": types.Interval(),
+    "uuid": types.Uuid(),
+    "integer": types.Integer(),
+    "numeric": types.Numeric(),
+    "float": types.Float(),
+    "boolean": types.Boolean(),
+    "text": types.String(),
+    "json": types.JSON(),
+    "jsonb": types.JSON(),
+}

@@ -1,0 +1,97 @@
+"""The compiler for compatibility=postgresql. This last layer adds ON CONFLICT and the casts of assigned values."""
+
+from typing import Any
+
+import sqlalchemy as sa
+
+from . import analysis, casts, kinds
+from .queries import QueryCompiler
+
+
+def _column(table: Any, key: Any) -> Any:
+    return table.c.get(key) if isinstance(key, str) else key
+
+
+def _assigned(column: Any, value: Any) -> Any:
+    """The value, in a cast if the column has another encoding or a scale."""
+    if column is None or not isinstance(value, sa.ColumnElement):
+        return value
+    if isinstance(value, sa.BindParameter) and value.type._isnull:  # it will get the type of the column
+        return value
+    source, target, type_ = analysis.kind_of(value), kinds.of_type(column.type), kinds.stored_type(column.type)
+    if casts.is_unchanged(source, target) and not (target == "numeric" and type_.precision):
+        return value
+    return sa.cast(value, sa.Text if target == "text" else type_)
+
+
+def _assigned_row(table: Any, row: Any, defaults: dict[Any, Any]) -> dict[Any, Any]:
+    pairs = list(row.items() if hasattr(row, "items") else zip(table.c.keys(), row, strict=False))
+    given = {getattr(key, "key", key) for key, _ in pairs}
+    converted = {key: _assigned(_column(table, key), value) for key, value in pairs}
+    return converted | {column: value for column, value in defaults.items() if column.key not in given}
+
+
+def _assigned_select(insert: Any, defaults: dict[Any, Any]) -> Any:
+    select, names = insert.select, insert._select_names
+    if insert.include_insert_from_select_defaults and any(column.key not in names for column in defaults):
+        kinds.refuse("from_select() with a default of another type than its column", "add a cast")
+    columns = [_column(insert.table, name) for name in names]
+    pairs = zip(columns, select._all_selected_columns, strict=False)
+    if any(_assigned(column, value) is not value for column, value in pairs):
+        select = sa.select(*map(_assigned, columns, select.subquery().c))
+    if insert._post_values_clause is not None and isinstance(select, sa.Select):
+        return select.where(sa.true())  # otherwise, SQLite takes ON CONFLICT for the start of a join condition
+    return select
+
+
+def _conflict_key(table: Any, name: str) -> list[Any]:
+    """The columns of the constraint that has this name, or would get it from PostgreSQL."""
+    for key in getattr(table, "constraints", ()):
+        if isinstance(key, sa.PrimaryKeyConstraint | sa.UniqueConstraint):
+            ending = ["pkey"] if isinstance(key, sa.PrimaryKeyConstraint) else [*(c.name for c in key.columns), "key"]
+            if name == (key.name or "_".join([table.name, *ending])):
+                return list(key.columns)
+    return kinds.refuse(f"ON CONFLICT ON CONSTRAINT {name}, which the Table does not declare,", "use index_elements")
+
+
+class Compiler(QueryCompiler):
+    def visit_insert(self, insert: Any, **options: Any) -> Any:
+        return super().visit_insert(self._with_casts(insert, "default"), **options)
+
+    def visit_update(self, update: Any, **options: Any) -> Any:
+        return super().visit_update(self._with_casts(update, "onupdate"), **options)
+
+    def _with_casts(self, original: Any, default_name: str) -> Any:
+        statement, table, defaults = original._generate(), original.table, {}
+        for column in table.c:
+            default = getattr(column, default_name, None)
+            if getattr(default, "is_clause_element", False) and column.key not in (self.column_keys or ()):
+                value = getattr(column, default_name).arg
+                if (converted := _assigned(column, value)) is not value:
+                    defaults[column] = converted
+        if statement._select_names:
+            statement.select = _assigned_select(statement, defaults)
+        elif statement._multi_values:
+            batches = statement._multi_values
+            statement._multi_values = tuple([_assigned_row(table, row, defaults) for row in rows] for rows in batches)
+        elif getattr(statement, "_ordered_values", None):
+            statement._ordered_values = list(_assigned_row(table, dict(statement._ordered_values), defaults).items())
+        elif statement._values or defaults:
+            statement._values = sa.util.immutabledict(_assigned_row(table, statement._values or {}, defaults))
+        return statement
+
+    def _on_conflict_target(self, clause: Any, **options: Any) -> str:
+        """SQLite finds the index only if its expressions and its condition have no parameters."""
+        keys, where = clause.inferred_target_elements, clause.inferred_target_whereclause
+        if getattr(clause, "constraint_target", None):
+            keys = _conflict_key(self.stack[-1]["selectable"].table, clause.constraint_target)
+        if keys is None:
+            return ""
+        inline = {"include_table": False, "use_schema": False, "inlines_values": True}
+        listed = (self.preparer.quote(key) if isinstance(key, str) else self.process(key, **inline) for key in keys)
+        return f"({', '.join(listed)})" + ("" if where is None else f" WHERE {self.process(where, **inline)}")
+
+    def visit_on_conflict_do_update(self, clause: Any, **options: Any) -> Any:
+        clause, table = clause._clone(), self.stack[-1]["selectable"].table
+        clause.update_values_to_set = _assigned_row(table, dict(clause.update_values_to_set), {})
+        return super().visit_on_conflict_do_update(clause, **options)
