@@ -53,7 +53,7 @@ CREATE TABLE parts (id integer PRIMARY KEY) PARTITION BY RANGE (id);
 CREATE TABLE parts_low PARTITION OF parts FOR VALUES FROM (0) TO (10);
 CREATE TABLE unusual (
   number serial,
-  name text CHECK (name ~ '^a'),
+  name text CHECK (name ~ '^(?=a)'),
   due date DEFAULT CURRENT_DATE + 1,
   since date CHECK (since + 1 > '2000-01-01'),
   state state CHECK (state > 'new'),
@@ -102,10 +102,14 @@ def dump_of(database, script=SCHEMA):
 
 @contextlib.contextmanager
 def opened(dump, *options, schema=""):
-    """The imported database and the report."""
+    """The imported database and the report, with one line for each subject of a note."""
     with imported(schema, dump, *options) as (done, path), contextlib.closing(sqlite3.connect(path)) as db:
         assert done.returncode == 0, done
-        yield db, done.stderr.decode()
+        yield db, re.sub(r"(?m)^note: ([\w.]+(?:, [\w.]+)+)(: .*)", ungrouped, done.stderr.decode())
+
+
+def ungrouped(note):
+    return "\n".join(f"note: {subject}{note[2]}" for subject in note[1].split(", "))
 
 
 def succeeds(db, sql):
@@ -145,10 +149,34 @@ def test_the_report_names_each_column_that_differs():
         assert omitted == {"number", "name", "due", "since", "state", "net", "during", "words"}, report
         for text in ("items.price: arithmetic", "items.region: ", "items.size: ", "view public.names", "index search"):
             assert text in report, (text, report)
-        warning = report.partition("WARNING")[2]
+        warning = report.partition("WARNING")[2].partition("\n\n")[0]
         assert "stamps.at" in warning and "stamps.token" in warning and "stamps.id" not in warning, report
     with opened(dump_of("shop"), "--for=go") as (_, report):
         assert "WARNING" not in report
+
+
+def test_notes_are_grouped_and_ordered_by_danger():
+    with imported("", dump_of("shop")) as (done, _):
+        report = done.stderr.decode()
+    notes = ["WARNING", "the generated column", "EXCLUDE", "the default was not", "items.state, unusual.state: sorts"]
+    positions = [report.index(note) for note in [*notes, "view public.names", "index search"]]
+    assert positions == sorted(positions) and report.count("sorts alphabetically") == 1, report
+
+
+def test_the_report_ends_with_the_settings_of_the_manual():
+    manual = (TOP / "docs/application.md").read_text()
+    for stack, option in (("Django", ', "compatibility": "postgresql"'), ("SQLAlchemy", "&compatibility=postgresql")):
+        with opened(dump_of("shop"), "--for", stack) as (_, report):
+            settings = report.splitlines()[-1].strip()
+        assert option in settings and f"#{stack.lower()}) | `{settings.replace(option, '')}`" in manual, settings
+
+
+def test_a_foreign_key_does_not_move_to_a_namesake():
+    script = """CREATE SCHEMA auth; CREATE TABLE auth.users(id int PRIMARY KEY);
+        CREATE TABLE users(id int PRIMARY KEY); CREATE TABLE visits(who int REFERENCES auth.users)"""
+    dump_of("namesakes", script)
+    with opened(pg_dump("namesakes", "--schema=public")) as (_, report):
+        assert "visits.who: the constraint visits_who_fkey was not" in report, report
 
 
 def test_a_partial_dump_reports_what_it_lacks():

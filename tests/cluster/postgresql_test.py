@@ -80,7 +80,7 @@ def pg_dump(database, *options):
 def run_manual(node):
     """Without --for: tests/clients/move_test.py judges the encodings of the stacks."""
     (block,) = re.findall(r"```sh\n(.*?)```", (TOP / "docs/postgresql.md").read_text(), re.S)
-    commands = textwrap.dedent(block).replace(" --for django", "")
+    commands = textwrap.dedent(block).replace(" --for django --compatibility postgresql", "")
     folder = os.path.dirname(node.dir)
     return subprocess.run(["sh", "-c", commands], cwd=folder, env=postgresql(), capture_output=True, text=True)
 
@@ -253,9 +253,20 @@ def test_the_manual_copies_every_cell():
     # The same cells in tables that the program creates.
     inexact = ("double precision", "numeric", "date")
     types = [f"--type=cells.c{i}=TEXT" for i, c in enumerate(COLUMNS) if c[0] in inexact and c[1] == "TEXT"]
-    with imported("", pg_dump("mydb"), *types) as (done, path):
-        assert done.returncode == 0 and b"parts: 2 rows (created)" in done.stdout, done
-        check_cells(path, expected)
+    dumps = [pg_dump("mydb"), pg_dump("mydb", "--inserts", "--on-conflict-do-nothing")]
+    psql("mydb", "ALTER DATABASE mydb RESET ALL")
+    for dump in [*dumps, like_supabase("mydb")]:
+        with imported("", dump, *types) as (done, path):
+            assert done.returncode == 0 and b"parts: 2 rows (created)" in done.stdout, done
+            check_cells(path, expected)
+
+
+def like_supabase(database):
+    """Its CLI writes one file for the schema, without comments, and one for the data."""
+    schema = re.sub(rb"(?m)^--.*\n", b"", pg_dump(database, "--schema-only", "--quote-all-identifiers"))
+    schema = re.sub(rb"(?m)^CREATE (TABLE|SEQUENCE) ", rb"\g<0>IF NOT EXISTS ", schema)
+    data = pg_dump(database, "--data-only", "--quote-all-identifiers", "--column-inserts", "--rows-per-insert=4")
+    return schema + b"RESET ALL;\nSET session_replication_role = replica;\n" + data + b"RESET ALL;\n"
 
 
 @contextlib.contextmanager
@@ -322,13 +333,16 @@ def test_dumps_and_tables_that_do_not_fit_are_refused():
     for end, message in ((b"SET ", "incomplete"), (b"\tx\n", "1 values instead of 2"), (b"\\.\n", "incomplete")):
         check_refused(table, dump[: dump.index(end)], message)
     for option, message in (
-        ("--inserts", "this INSERT INTO statement is not supported"),
         ("--data-only", "does not give the type of column a"),
         ("--schema-only", "no table data"),
         ("--format=custom", "create the dump with"),
         ("--encoding=LATIN1", "encoded in LATIN1"),
     ):
         check_refused(table, pg_dump("small", option), message)
+    inserts = pg_dump("small", "--inserts")
+    check_refused(table, inserts.replace(b"'x'", b"upper('x')"), "pg_dump does not write the value")
+    check_refused(table, inserts.replace(b"VALUES", b"SELECT"), "this INSERT INTO statement is not supported")
+    check_refused(table, pg_dump("small", "--inserts", "--data-only"), "does not name the columns")
     check_refused("CREATE TABLE t(a TEXT)", dump, "has no column b")
     check_refused("CREATE TABLE t(a TEXT, b TEXT, g TEXT)", dump, "generated column g")
     check_refused(table + "INSERT INTO t VALUES(1, 2)", dump, "already has rows")

@@ -1,7 +1,8 @@
-"""rqlite-pg-import. It needs only the standard library of Python 3.10, and uses one thread and one transaction.
+"""rqlite-pg-import. It needs only the standard library of Python 3.10, and uses one transaction.
 
-Reading:     dump (statements and rows), syntax (tokens), catalog (PostgreSQL's schema)
-Converting:  values (PostgreSQL's text), stacks (how each driver stores it), columns, expressions
-Writing:     tables (DDL), rows, sequences
-Running:     cli, importer, report
+Reading:      dump (statements and rows), inserts, syntax (tokens), catalog (PostgreSQL's schema)
+Converting:   values (PostgreSQL's text), stacks (how each driver stores it), columns, bulk (the same, but faster)
+Translating:  expressions, checks, patterns (regular expressions), characters, letter_case
+Writing:      tables (DDL), rows, validation (of checks), sequences
+Running:      cli, importer, progress, report
 """

@@ -81,18 +81,20 @@ class Catalog:
         self.other_objects: list[tuple[str, Name]] = []  # kind and name
         self.attached_indexes: set[str] = set()  # of partitions, implied by an index of the partitioned table
         self._types: dict[str, Attribute] = {}
-        self._doubles_backslashes = False
+        self.doubles_backslashes = False
 
     def read(self, statement: str) -> None:
         """Ignores statements that define nothing of interest."""
-        if self._doubles_backslashes:
+        if self.doubles_backslashes:
             statement = TOKEN.sub(lambda m: m[0].replace("\\\\", "\\") if m[0][0] == "'" else m[0], statement)
         if other := OTHER_OBJECTS.match(statement):
             self.other_objects.append((other[1].lower(), names_in("".join(tokenize(other[2])[:1]))))
         tokens = [token for token in tokenize(statement) if token not in ("ONLY", "UNLOGGED", ";")]
+        if tokens[2:5] == ["IF", "NOT", "EXISTS"]:  # from Supabase's CLI
+            del tokens[2:5]
         match tokens:
             case ["SET", "standard_conforming_strings", "=", setting]:
-                self._doubles_backslashes = setting == "off"
+                self.doubles_backslashes = setting == "off"
             case ["CREATE", "DOMAIN", name, "AS", *rest]:
                 self._types[".".join(names_in(name))] = self._attribute(rest)
             case ["ALTER", "DOMAIN", _, "ADD", "CONSTRAINT", name, *_]:
@@ -155,7 +157,8 @@ class Catalog:
                 table.constraints[unquoted(rest[0])] = rest[1:]
             else:
                 table.columns[unquoted(first)] = self._attribute(rest)
-        self.tables[table.name] = table
+        if table.name:
+            self.tables[table.name] = table
 
     def _alter_table(self, table: Table, action: list[str]) -> None:
         match action:

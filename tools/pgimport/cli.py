@@ -15,13 +15,15 @@ import zoneinfo
 from collections.abc import Callable
 from pathlib import Path
 
+from . import progress
 from .columns import Options
 from .dump import Dump, Refusal
 from .importer import Import
-from .letter_case import use_ascii_case
+from .letter_case import use_case_of_server
 from .stacks import PLAIN, STACKS
 
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
+CACHE_KIB = 256 * 1024  # for unique keys that arrive in random order, and for sorting
 
 
 def time_zone(name: str) -> datetime.tzinfo:
@@ -37,7 +39,7 @@ def type_choice(text: str) -> tuple[str, str]:
     return match[1], match[2]
 
 
-def parse_arguments() -> tuple[str, Options]:
+def argument_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="rqlite-pg-import",
         usage="pg_dump --encoding=UTF8 --load-via-partition-root DATABASE | %(prog)s [OPTIONS] FILE",
@@ -66,14 +68,30 @@ def parse_arguments() -> tuple[str, Options]:
         action="store_true",
         help="write checks with names of your own as table constraints, which a plain ALTER COLUMN keeps",
     )
-    words = sys.argv[1:]
-    if len(words) == 1 and not re.fullmatch("-h|--(help|for|time-zone|type|table-checks)(=.*)?", words[0]):
+    parser.add_argument(
+        "--compatibility",
+        type=str.lower,
+        choices=("postgresql", "postgres", "sqlite"),
+        default="sqlite",
+        metavar="postgresql",
+        help="for an application with compatibility=postgresql: indexes and checks know the case of all letters",
+    )
+    return parser
+
+
+def parse_arguments() -> tuple[str, Options]:
+    parser, words = argument_parser(), sys.argv[1:]
+    if len(words) == 1 and not re.fullmatch(
+        "-h|--(help|for|time-zone|type|table-checks|compatibility)(=.*)?", words[0]
+    ):
         words.insert(0, "--")  # a file's name may begin with a dash
     arguments = parser.parse_args(words)
     if arguments.time_zone and arguments.stack not in ("jdbc", "django"):
         parser.error("--time-zone applies only to --for jdbc and --for django")
     stack = STACKS.get(arguments.stack, PLAIN)
-    return arguments.file, Options(stack, arguments.time_zone, dict(arguments.type), arguments.table_checks)
+    return arguments.file, Options(
+        stack, arguments.time_zone, dict(arguments.type), arguments.table_checks, arguments.compatibility != "sqlite"
+    )
 
 
 def import_into(path: Path, dump: Dump, options: Options, before_commit: Callable[[], object]) -> tuple[Import, bool]:
@@ -86,10 +104,12 @@ def import_into(path: Path, dump: Dump, options: Options, before_commit: Callabl
             on_failure.callback(path.unlink)
         with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as db:
             db.execute("PRAGMA foreign_keys = OFF")  # they are checked at the end
-            use_ascii_case(db)
+            db.execute(f"PRAGMA cache_size = -{CACHE_KIB}")
+            use_case_of_server(db)
             db.execute("BEGIN IMMEDIATE")
             work = Import(dump, db, options, path.parent)
-            work.run()
+            with progress.showing(lambda: work.step):
+                work.run()
             before_commit()
             db.execute("COMMIT")
             on_failure.pop_all()

@@ -25,6 +25,7 @@ class Options:
     zone: datetime.tzinfo | None
     types: dict[str, str]  # by TABLE.COLUMN or kind
     table_checks: bool = False
+    means_postgresql: bool = False  # the application has compatibility=postgresql
 
     def chosen_type(self, table: Table, column: str) -> str | None:
         return self.types.get(f"{table.name[-1]}.{column}") or self.types.get(table.columns[column].type.kind)
@@ -45,13 +46,13 @@ class Options:
 
 class Column:
     def __init__(self, name: str, source: Type, declared: str, options: Options) -> None:
-        self.name = name
+        self.name, self.source = name, source
         self.destination = Destination(source.kind, declared.upper(), options.zone, source.modifiers)
         if source.kind == "numeric" and not options.stack.has_type_modifiers:
             if "(" in declared and not self.destination.is_text:
                 raise Refusal(f"your driver can drop the fractions of column {name}; declare it as plain DECIMAL")
         self.encoder = options.stack.encoders.get(source.kind)
-        self._plain = converter(source, self.destination.is_text)
+        self.plain = converter(source, self.destination.is_text)
 
     def remove_padding(self) -> None:
         """For a table of the application, which lacks the collation that ignores the padding of char(n)."""
@@ -62,7 +63,7 @@ class Column:
         if text is None:
             return None
         try:
-            return self.encoder(text, self.destination) if self.encoder else self._plain(text)
+            return self.encoder(text, self.destination) if self.encoder else self.plain(text)
         except (NeedsText, OverflowError):
             if self.destination.is_text:
                 self.destination.count("kept as PostgreSQL's text")

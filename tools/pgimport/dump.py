@@ -2,10 +2,13 @@
 
 import codecs
 import re
-from collections.abc import Iterable, Iterator
-from typing import IO
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
 
 PG_DUMP = "create the dump with: pg_dump --encoding=UTF8 --load-via-partition-root DATABASE"
+NULL = "\\N"
+ESCAPES = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", "\\": "\\"}
+BLOCK_CHARACTERS = 200_000  # so that the values of a block stay in the processor's cache
 OTHER_FORMATS = {
     (b"--\r--",): "has lines that end with a carriage return only; convert them",
     (b"PGDMP", b"toc.dat\0"): "is an archive (-Fc or -Ft); pipe it through pg_restore -f -",
@@ -18,11 +21,27 @@ class Refusal(Exception):
     """The dump cannot be imported exactly. The text says why and what to do."""
 
 
+class Block(NamedTuple):
+    """Consecutive rows in the format of COPY."""
+
+    lines: list[str]
+    line_numbers: Sequence[int]
+
+
+def unescaped(field: str) -> str:
+    def convert(match: re.Match[str]) -> str:
+        if match[1] not in ESCAPES:
+            raise Refusal(f"pg_dump does not write the escape sequence {match[0]}; {PG_DUMP}")
+        return ESCAPES[match[1]]
+
+    usual = field.replace("\\\\", "\0").replace("\\n", "\n").replace("\\r", "\r").replace("\\t", "\t")
+    return re.sub(r"\\(.?)", convert, field) if "\\" in usual or "\0" in field else usual.replace("\0", "\\")
+
+
 class Dump:
     """The statements and COPY rows of pg_dump's plain format."""
 
     OPENING = re.compile(r"""--|'|"|(?<![\w$])\$\w*\$""")
-    ESCAPES = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", "\\": "\\"}
 
     def __init__(self, lines: Iterable[bytes]) -> None:
         self.line_number = 0  # while no line is being processed
@@ -52,7 +71,7 @@ class Dump:
             if not pending and (not line.strip() or line.startswith(("--", "\\"))):
                 complete = complete or line.rstrip() == "-- PostgreSQL database dump complete"
                 continue
-            complete = False
+            complete = complete and line.rstrip() == "RESET ALL;"  # which Supabase's CLI appends
             pending.append(line)
             quote = self._open_quote(line, quote)
             if not quote and line.rstrip().endswith(";"):
@@ -75,31 +94,18 @@ class Dump:
                 return ""
             quote, at = opening[0], opening.end()
 
-    def rows(self) -> Iterator[list[str | None]]:
-        """The rows of the COPY statement that was just read."""
-        return self._rows(self.lines)
-
-    def save_rows(self, file: IO[bytes]) -> None:
-        """Appends the rows of the COPY statement that was just read to the file, for `saved_rows`."""
+    def blocks(self) -> Iterator[Block]:
+        """The rows of the COPY statement that was just read. The last block may be empty."""
+        lines: list[str] = []
+        size, first = 0, self.line_number + 1
         for line in self.lines:
-            file.write(line.encode() + b"\n")
             if line == "\\.":
-                return
+                break
             if line.rstrip() == "\\.":
                 raise Refusal(f"spaces were added to the ends of lines, which may have changed values; {PG_DUMP}")
-
-    def saved_rows(self, file: IO[bytes], line_of_copy: int) -> Iterator[list[str | None]]:
-        self.line_number = line_of_copy
-        yield from self._rows(self._decode(file))
-        self.line_number = 0
-
-    def _rows(self, lines: Iterator[str]) -> Iterator[list[str | None]]:
-        for line in lines:
-            if line == "\\.":
-                return
-            yield [None if field == "\\N" else re.sub(r"\\(.?)", self._unescape, field) for field in line.split("\t")]
-
-    def _unescape(self, match: re.Match[str]) -> str:
-        if match[1] not in self.ESCAPES:
-            raise Refusal(f"pg_dump does not write the escape sequence {match[0]}; {PG_DUMP}")
-        return self.ESCAPES[match[1]]
+            lines.append(line)
+            size += len(line) + 1
+            if size > BLOCK_CHARACTERS:
+                yield Block(lines, range(first, first + len(lines)))
+                lines, size, first = [], 0, first + len(lines)
+        yield Block(lines, range(first, first + len(lines)))

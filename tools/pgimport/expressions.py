@@ -27,7 +27,7 @@ TEXT_FUNCTIONS = {
 }
 CLOCK = r"(now|(transaction|statement|clock)_timestamp)\(\)|(CURRENT_TIMESTAMP|LOCALTIMESTAMP)(\(\d\))?|CURRENT_DATE"
 CURRENT_TIME = rf"{CLOCK}|timezone\('utc'::text, ({CLOCK})\)|\(({CLOCK}) AT TIME ZONE 'utc'::text\)"
-RANDOM_UUID = r"(\w+\.)?(gen_random_uuid|uuid_generate_v4|uuidv4)\(\)"
+RANDOM_UUID = r"(\w+\.)?(gen_random_uuid|uuid_generate_v4|uuidv4|uuid_generate_v7|uuidv7)\(\)"
 
 
 class Untranslatable(Exception):
@@ -38,6 +38,8 @@ class Untranslatable(Exception):
 class Term:
     sql: str
     kind: str  # as Type.kind; empty if the value can only be tested for NULL
+    collation: str = ""  # of a column
+    length: int = 0  # of a column of type char(n)
 
 
 def require(condition: object) -> None:
@@ -75,10 +77,14 @@ class Translator:
 
     def default(self, tokens: list[str], column: Column) -> str:
         to, text = column.destination, "".join(tokens).replace('"', "")
-        if re.fullmatch(RANDOM_UUID, text) and to.kind == "uuid":
-            return "(uuid_blob(gen_random_uuid()))" if to.is_binary else f"({self.options.stack.generators['uuid']})"
         if re.fullmatch(rf"{RANDOM_UUID}|\({RANDOM_UUID}\)::text", text):
-            return "(gen_random_uuid())"
+            sql = "gen_random_uuid()"
+            if to.kind == "uuid":
+                sql = f"uuid_blob({sql})" if to.is_binary else self.options.stack.generators["uuid"]
+            if "v7(" in text:
+                self.cautions.add("UUIDs of the same millisecond are not ordered")
+                sql = sql.replace("gen_random_uuid", "uuid7")
+            return f"({sql})"
         if re.fullmatch(CURRENT_TIME, text, re.I):
             require(to.kind in self.options.stack.generators and not to.is_text)
             require(text != "CURRENT_DATE" or to.kind == "date")
@@ -199,6 +205,14 @@ class Translator:
         sql = " ".join(f"WHEN {pair[0].sql} THEN {pair[-1].sql}" for pair in pairs)
         return Term(f"CASE {sql} ELSE {last.sql} END", common_kind([last, *(pair[-1] for pair in pairs)]))
 
+    def _case_function(self, name: str, argument: Term) -> str:
+        if self.options.means_postgresql:
+            collations = [term.collation for term in self.columns.values() if term.sql in argument.sql]
+            return name if any(each.endswith(('"C"', '"POSIX"')) for each in collations) else f"unicode_{name}"
+        advice = "; for compatibility=postgresql, import with --compatibility postgresql"
+        self.cautions.add(f"{name}() changes only ASCII letters{advice if self.options.stack.settings else ''}")
+        return name
+
     def _call(self, name: str, arguments: list[list[str]]) -> Term:
         if name == "TRIM" and arguments and arguments[0][:2] == ["BOTH", "FROM"]:
             name, arguments = "btrim", [arguments[0][2:]]
@@ -211,6 +225,6 @@ class Translator:
         else:
             require((name in ("COALESCE", "NULLIF") and len(terms) > 1) or name == "abs")
         if name in ("lower", "upper"):
-            self.cautions.add(f"{name}() changes only ASCII letters")
+            name = self._case_function(name, terms[0])
         listed = ", ".join(f"rtrim({term.sql})" if term.kind == "char" else term.sql for term in terms)
         return Term(f"{name}({listed})", kind)

@@ -1,10 +1,12 @@
-"""The closing list of what was not carried over or will behave differently."""
+"""The closing list of what was not carried over or will behave differently, with the greatest danger first."""
 
-from collections import Counter
+import enum
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 
 from .catalog import Catalog, Table
-from .stacks import JSON, PLAIN, STACKS, TEMPORAL, Stack
+from .columns import Options
+from .stacks import JSON, PLAIN, STACKS, TEMPORAL
 from .values import FLOATS, INTEGERS
 
 DEPENDS_ON_STACK = (*TEMPORAL, *JSON, "uuid", "interval", "array", "real")
@@ -22,38 +24,73 @@ CAUTIONS = {
 }
 
 
-class Report:
-    def __init__(self, stack: Stack) -> None:
-        self.stack = stack
-        self.general = {
-            "in all tables, NULL sorts first, text sorts by bytes, and LIKE ignores the case of ASCII letters"
-        }
-        self.changes: Counter[tuple[str, str]] = Counter()  # by column and kind of change
-        self._notes: set[tuple[str, str]] = set()
-        self._at_risk: list[str] = []
+class Danger(enum.Enum):
+    """In descending order. What goes wrong silently precedes what causes an error."""
 
-    def add(self, table: Table, column: str, note: str) -> None:
-        self._notes.add((table.name[-1] + (f".{column}" if column else ""), note))
+    DATA = "Data that was changed or left out"
+    RULES = "Rules that are no longer enforced"
+    WRITES = "Writes that behave differently"
+    RESULTS = "Queries that can give other results"
+    MISSING = "Objects whose use causes an error"
+    MINOR = "Speed and other details"
+
+
+OBJECT_DANGERS = {
+    **dict.fromkeys(("policy", "trigger", "constraint trigger", "rule", "domain constraint"), Danger.RULES),
+    **dict.fromkeys(("event trigger", "publication", "subscription"), Danger.WRITES),
+}
+
+
+class Report:
+    def __init__(self, options: Options) -> None:
+        self.stack = options.stack
+        self.changes: Counter[tuple[str, str]] = Counter()  # by column and kind of change
+        self._notes: dict[tuple[Danger, str], set[str]] = defaultdict(set)  # the subjects of each note
+        self._at_risk: list[str] = []
+        scope = "in raw SQL" if options.means_postgresql and self.stack.settings else "in all tables"
+        self.remark(Danger.RESULTS, "in all tables, text sorts by bytes")
+        self.remark(Danger.RESULTS, f"{scope}, NULL sorts first, and LIKE ignores the case of ASCII letters")
+
+    def add(self, danger: Danger, table: Table, column: str, note: str) -> None:
+        self._notes[danger, note].add(table.name[-1] + (f".{column}" if column else ""))
+
+    def remark(self, danger: Danger, note: str) -> None:
+        """A note that is not about a table."""
+        self._notes[danger, note] = set()
 
     def describe_columns(self, table: Table) -> None:
         for name, column in table.columns.items():
             kind = column.type.kind
             if caution := self.stack.cautions.get(kind, CAUTIONS.get(kind, OPAQUE)):
-                self.add(table, name, caution)
+                self.add(Danger.RESULTS, table, name, caution)
             if kind in ("varchar", "char") and column.type.modifiers:
-                self.add(table, name, f"the type does not limit the length to {column.type.modifiers[0]}")
+                self.add(Danger.WRITES, table, name, "the type does not limit the length")
             if column.collation:
-                self.add(table, name, f"the collation {column.collation} was not carried over")
+                self.add(Danger.RESULTS, table, name, f"the collation {column.collation} was not carried over")
             if self.stack is PLAIN and kind in DEPENDS_ON_STACK:
                 self._at_risk.append(f"{table.name[-1]}.{name} ({kind})")
 
     def describe_other_objects(self, catalog: Catalog) -> None:
-        self.general.update(f"the {kind} {'.'.join(name)} was not carried over" for kind, name in catalog.other_objects)
+        for kind in {kind for kind, _ in catalog.other_objects}:
+            names = sorted({".".join(name) for other, name in catalog.other_objects if other == kind})
+            noun, verb = (kind, "was") if len(names) == 1 else (kind.replace("policy", "policie") + "s", "were")
+            danger = OBJECT_DANGERS.get(kind, Danger.MISSING)
+            self.remark(danger, f"the {noun} {', '.join(names)} {verb} not carried over")
 
     def lines(self) -> Iterator[str]:
-        changes = {(column, f"values {change}: {count}") for (column, change), count in self.changes.items()}
-        yield from (f"note: {subject}: {note}" for subject, note in sorted(self._notes | changes))
-        yield from (f"note: {note}" for note in sorted(self.general))
+        yield from self._warning()
+        for (column, change), count in self.changes.items():
+            self._notes[Danger.DATA, f"values {change}: {count}"].add(column)
+        for danger in Danger:
+            notes = [(sorted(subjects), note) for (level, note), subjects in self._notes.items() if level is danger]
+            if notes:
+                yield f"\n{danger.value}:"
+            for subjects, note in sorted(notes):
+                yield f"note: {', '.join(subjects)}: {note}" if subjects else f"note: {note}"
+        if self.stack.settings:
+            yield f"\nConnect with these settings, and your own hosts, database and user:\n  {self.stack.settings}"
+
+    def _warning(self) -> Iterator[str]:
         if self._at_risk:
             yield "\nWARNING: without --for, your driver may misread these columns, or not find rows by them:"
             yield from (f"  {column}" for column in self._at_risk)

@@ -4,7 +4,7 @@ import sqlite3
 from collections import defaultdict
 
 from .catalog import Catalog, Table
-from .report import Report
+from .report import Danger, Report
 from .syntax import Name, quoted
 from .tables import exists
 
@@ -14,7 +14,12 @@ def continue_sequences(db: sqlite3.Connection, catalog: Catalog, tables: list[Ta
     for table in tables:
         for column, attribute in table.columns.items():
             if attribute.sequence and catalog.sequences[attribute.sequence].position is None:
-                report.add(table, column, "the dump lacks the position of its sequence, so deleted IDs may be reused")
+                report.add(
+                    Danger.WRITES,
+                    table,
+                    column,
+                    "the dump lacks the position of its sequence, so deleted IDs may be reused",
+                )
             for name in {attribute.sequence, attribute.owned_sequence}:
                 users[name].append((table, column))
     for name, sequence in catalog.sequences.items():
@@ -24,19 +29,26 @@ def continue_sequences(db: sqlite3.Connection, catalog: Catalog, tables: list[Ta
         continued = False
         for table, column in users[name]:
             if not set_autoincrement(db, table.name[-1], column, last):
-                report.add(table, column, f"{title} does not continue; only an AUTOINCREMENT key can do that")
+                report.add(
+                    Danger.WRITES, table, column, f"{title} does not continue; only an AUTOINCREMENT key can do that"
+                )
                 continue
             continued = True
             if sequence.increment != 1:
-                report.add(table, column, f"new values increase by 1 instead of {sequence.increment}")
+                report.add(Danger.WRITES, table, column, f"new values increase by 1 instead of {sequence.increment}")
             if len(users[name]) > 1:
-                report.add(table, column, f"{title} is no longer shared, so other tables will get the same values")
+                report.add(
+                    Danger.WRITES,
+                    table,
+                    column,
+                    f"{title} is no longer shared, so other tables will get the same values",
+                )
         if report.stack.has_sequence_tables and (not continued or exists(db, name[-1])):
             if set_sequence_table(db, name[-1], sequence.position + sequence.increment * sequence.is_called):
-                report.general.add(f"{title} continues in {name[-1]}.next_val, where Hibernate expects it")
+                report.remark(Danger.MINOR, f"{title} continues in {name[-1]}.next_val, where Hibernate expects it")
                 continued = True
         if not continued:
-            report.general.add(f"{title} is at {last}, but has no AUTOINCREMENT column to continue it")
+            report.remark(Danger.WRITES, f"{title} is at {last}, but has no AUTOINCREMENT column to continue it")
 
 
 def column_names(db: sqlite3.Connection, table: str) -> list[str]:

@@ -18,6 +18,7 @@ TEMPORAL = (*TIMESTAMPS, "date", "time")
 JSON = ("json", "jsonb")
 DIGITS_OF_REAL = 15
 SQLALCHEMY_DEFAULT_SCALE = 10
+TRUNCATED = "truncated to milliseconds"
 
 
 @dataclass
@@ -35,8 +36,8 @@ class Destination:
         self.is_text = "INT" not in self.declared and bool(re.search("CHAR|CLOB|TEXT", self.declared))
         self.is_binary = bool(re.search("BLOB|BINARY", self.declared))
 
-    def count(self, change: str) -> None:
-        self.changes[change] = self.changes.get(change, 0) + 1
+    def count(self, change: str, values: int = 1) -> None:
+        self.changes[change] = self.changes.get(change, 0) + values
 
 
 Encoder = Callable[[str, Destination], Value]
@@ -51,12 +52,13 @@ class Stack:
     has_sequence_tables: bool = False
     has_type_modifiers: bool = True
     index_suffixes: tuple[str, ...] = ()  # of the unique constraints that its migrations remove with DROP INDEX
+    settings: str = ""  # those of docs/application.md, with compatibility=postgresql
 
 
 def to_milliseconds(text: str, to: Destination) -> datetime.datetime:
     time = moment(text)
     if excess := time.microsecond % 1000:
-        to.count("truncated to milliseconds")
+        to.count(TRUNCATED)
     return time.replace(microsecond=time.microsecond - excess)
 
 
@@ -98,14 +100,25 @@ def django_decimal(text: str, to: Destination) -> Value:
     return from_numeric(text)
 
 
+def uuid_digits(text: str, _: Destination) -> Value:
+    return uuid.UUID(text).hex
+
+
+def sqlalchemy_time(text: str, _: Destination) -> Value:
+    return moment(text).isoformat(" ", "microseconds")
+
+
+def sqlalchemy_scale(to: Destination) -> int:
+    return max(to.modifiers[-1], 0) if to.modifiers else SQLALCHEMY_DEFAULT_SCALE
+
+
 def sqlalchemy_decimal(text: str, to: Destination) -> Value:
     """Numeric formats a float with the column's scale. It writes only attributes that have changed."""
     if to.is_text:
         to.count("stored as text, which needs String instead of Numeric")
         return text
     number = from_numeric(text)
-    scale = max(to.modifiers[-1], 0) if to.modifiers else SQLALCHEMY_DEFAULT_SCALE
-    if Decimal(f"{number:.{scale}f}") != Decimal(text):
+    if Decimal(f"{number:.{sqlalchemy_scale(to)}f}") != Decimal(text):
         to.count("that Numeric reads with other digits (set decimal_return_scale, or use BigInteger or String)")
     return number
 
@@ -128,30 +141,37 @@ def widened_float(text: str, to: Destination) -> Value:
     return text if to.is_text else float(struct.unpack("f", struct.pack("f", from_float(text)))[0])
 
 
-def json_encoder(space: str, ensure_ascii: bool) -> Encoder:
+@dataclass(frozen=True)
+class JsonEncoder:
     """SQLite compares JSON as text, so spaces and escapes must be the stack's. Numbers keep their digits."""
 
-    def rewrite(match: re.Match[str]) -> str:
-        if match[0].startswith('"'):
-            string = json.dumps(json.loads(match[0]), ensure_ascii=ensure_ascii)
-            return string.encode(errors="backslashreplace").decode()  # an unpaired surrogate stays escaped
-        return "" if match[0].isspace() else match[0] + space
+    space: str
+    ensure_ascii: bool
 
-    def encode(text: str, to: Destination) -> Value:
+    def __call__(self, text: str, to: Destination) -> Value:
         if not to.is_text and re.match(r"\s*[-\d]", text):
             return from_numeric(text)  # the type JSON has numeric affinity
-        return re.sub(r'"(?:[^"\\]|\\.)*"|[,:]|\s+', rewrite, text)
+        return re.sub(r'"(?:[^"\\]|\\.)*"|[,:]|\s+', self._rewrite, text)
 
-    return encode
+    def string(self, token: str) -> str:
+        string = json.dumps(json.loads(token), ensure_ascii=self.ensure_ascii)
+        return string.encode(errors="backslashreplace").decode()  # an unpaired surrogate stays escaped
+
+    def _rewrite(self, match: re.Match[str]) -> str:
+        if match[0].startswith('"'):
+            return self.string(match[0])
+        return "" if match[0].isspace() else match[0] + self.space
 
 
+PYTHON_JSON = JsonEncoder(" ", ensure_ascii=True)
+PRISMA_JSON = JsonEncoder("", ensure_ascii=False)
 NOW = "strftime('%Y-%m-%d %H:%M:%f', 'now')"
 SHORTEST_NOW = f"rtrim(rtrim({NOW}, '0'), '.')"
 RANDOM_UUID = "gen_random_uuid()"
 PYTHON_GENERATORS = {"date": "CURRENT_DATE", "uuid": f"replace({RANDOM_UUID}, '-', '')"}
 PYTHON_ENCODERS: dict[str, Encoder] = {
-    "uuid": lambda text, _: uuid.UUID(text).hex,
-    **dict.fromkeys(JSON, json_encoder(" ", ensure_ascii=True)),
+    "uuid": uuid_digits,
+    **dict.fromkeys(JSON, PYTHON_JSON),
 }
 
 PLAIN = Stack(generators={**dict.fromkeys(TIMESTAMPS, SHORTEST_NOW), "date": "CURRENT_DATE", "uuid": RANDOM_UUID})
@@ -174,12 +194,15 @@ DJANGO = Stack(
     generators={**PYTHON_GENERATORS, **dict.fromkeys(TIMESTAMPS, f"replace({NOW} || '000', '.000000', '')")},
     cautions={"interval": "", "array": "is a JSON array; replace ArrayField with JSONField"},
     index_suffixes=("_uniq",),
+    settings='{"ENGINE": "rqlitepp.django", "HOST": "db1,db2,db3", "NAME": "DATABASE", "USER": "USER", '
+    '"PASSWORD": "SECRET", "OPTIONS": {"transaction_mode": "READ COMMITTED", "tls": True, "ca": "ca.pem", '
+    '"compatibility": "postgresql"}}',
 )
 
 SQLALCHEMY = Stack(
     encoders={
         **PYTHON_ENCODERS,
-        **dict.fromkeys(TIMESTAMPS, lambda text, _: moment(text).isoformat(" ", "microseconds")),
+        **dict.fromkeys(TIMESTAMPS, sqlalchemy_time),
         "numeric": sqlalchemy_decimal,
         "time": lambda text, _: moment(text).time().isoformat("microseconds"),
         "interval": lambda text, to: text if to.is_text else (EPOCH + duration(text)).isoformat(" ", "microseconds"),
@@ -196,6 +219,8 @@ SQLALCHEMY = Stack(
         "interval": "can be compared, but not added in SQL",
         "array": "is a JSON array; replace ARRAY with JSON",
     },
+    settings="sqlite+rqlitepp://USER:SECRET@/DATABASE?host=db1,db2,db3&tls=on&ca=ca.pem&isolation_level=READ_COMMITTED"
+    "&compatibility=postgresql",
 )
 
 JDBC = Stack(
@@ -238,7 +263,7 @@ GO = Stack(
 )
 
 PRISMA = Stack(
-    encoders={**dict.fromkeys(TEMPORAL, prisma_time), **dict.fromkeys(JSON, json_encoder("", ensure_ascii=False))},
+    encoders={**dict.fromkeys(TEMPORAL, prisma_time), **dict.fromkeys(JSON, PRISMA_JSON)},
     declared={**dict.fromkeys(TEMPORAL, "DATETIME"), **dict.fromkeys(JSON, "JSONB"), "numeric": "DECIMAL"},
     generators={
         **dict.fromkeys(TIMESTAMPS, "strftime('%Y-%m-%dT%H:%M:%f+00:00', 'now')"),

@@ -17,6 +17,7 @@ Converter = Callable[[str], Value]
 INTEGERS = ("smallint", "integer", "bigint", "oid")
 FLOATS = ("real", "double precision")
 TIMES = ("date", "timestamp without time zone", "timestamp with time zone")
+JSON_STRINGS = json.JSONEncoder(ensure_ascii=False)
 TIME = re.compile(r"(\d{4}-\d\d-\d\d)(?: (\d\d:\d\d:\d\d)(\.\d+)?([-+][\d:]+)?)?")
 
 
@@ -41,6 +42,11 @@ def from_float(text: str) -> float:
     return number
 
 
+def utc_offset(text: str) -> datetime.timedelta:
+    seconds = sum(int(part) * unit for part, unit in zip(text[1:].split(":"), (3600, 60, 1), strict=False))
+    return datetime.timedelta(seconds=seconds if text[0] == "+" else -seconds)
+
+
 def from_time(text: str) -> str:
     """In UTC and without an offset, like CURRENT_TIMESTAMP, so that times compare correctly as strings."""
     if not (match := TIME.fullmatch(text)):
@@ -48,10 +54,8 @@ def from_time(text: str) -> str:
     day, time, fraction, offset = match.groups()
     if not offset:
         return text
-    seconds = sum(int(part) * unit for part, unit in zip(offset[1:].split(":"), (3600, 60, 1), strict=False))
-    shift = datetime.timedelta(seconds=seconds if offset[0] == "+" else -seconds)
     try:
-        return (datetime.datetime.fromisoformat(f"{day} {time}") - shift).isoformat(" ") + (fraction or "")
+        return (datetime.datetime.fromisoformat(f"{day} {time}") - utc_offset(offset)).isoformat(" ") + (fraction or "")
     except OverflowError:
         raise NeedsText from None
 
@@ -73,7 +77,7 @@ def json_element(type_name: str, text: str) -> str:
             text = from_time(text)
     if type_name == "bytea":
         text = from_bytea(text).hex()
-    return json.dumps(text, ensure_ascii=False)
+    return JSON_STRINGS.encode(text)
 
 
 def from_array(type_name: str, text: str) -> str:
