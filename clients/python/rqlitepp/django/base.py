@@ -17,10 +17,12 @@ from django.utils.dateparse import parse_date, parse_datetime, parse_time
 
 import rqlitepp
 
-from .. import _read_committed, _url
+from .. import _compatibility, _read_committed, _url
 from .._statement import Parameters
 from .creation import DatabaseCreation
 from .operations import DatabaseOperations
+from .pg_operations import PostgreSQLOperations
+from .pg_schema import PostgreSQLSchemaEditor
 from .schema import DatabaseSchemaEditor
 
 _PLACEHOLDER = re.compile(r"%(?:s|%|\((\w+)\)s)")
@@ -49,6 +51,19 @@ class Cursor(rqlitepp.Cursor):
         return super().executemany(_for_sqlite(sql), parameters)
 
 
+class PostgreSQLCursor(Cursor):
+    """Gives the errors of raise_error() the classes that an application catches."""
+
+    def execute(self, sql: str, parameters: Parameters | None = None, /) -> Self:
+        try:
+            return super().execute(sql, parameters)
+        except rqlitepp.OperationalError as error:
+            if (message := str(error).removeprefix("raised: ")) == str(error):
+                raise
+            is_refusal = message.endswith(_compatibility.refusal(""))
+            raise (rqlitepp.NotSupportedError if is_refusal else rqlitepp.DataError)(message) from error
+
+
 def _for_sqlite(sql: str) -> str:
     return _PLACEHOLDER.sub(lambda match: f":{match[1]}" if match[1] else "?" if match[0] == "%s" else "%", sql)
 
@@ -70,6 +85,15 @@ class DatabaseFeatures(features.DatabaseFeatures):
         return _mode_of(self.connection.settings_dict) == _read_committed.MODE
 
     has_select_for_update_of = has_select_for_update_skip_locked = has_select_for_no_key_update = has_select_for_update
+
+
+class PostgreSQLFeatures(DatabaseFeatures):
+    has_case_insensitive_like = False
+    max_query_params = 999  # for the size of batches, because the SQL can repeat a parameter
+    nulls_order_largest = True
+    supports_covering_indexes = True
+    supports_json_field_contains = True
+    supports_nulls_distinct_unique_constraints = True
 
 
 class DatabaseValidation(BaseDatabaseValidation):
@@ -137,6 +161,17 @@ class DatabaseWrapper(base.DatabaseWrapper):
     validation_class = DatabaseValidation
     transaction_modes = frozenset(["DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT", _read_committed.MODE])
     transaction_mode: str | None
+    _cursor_class = Cursor
+
+    def __init__(self, settings_dict: dict[str, Any], *arguments: Any, **options: Any) -> None:
+        try:
+            means_postgresql = _compatibility.is_postgresql(settings_dict.get("OPTIONS", {}).get(_compatibility.OPTION))
+        except rqlitepp.InterfaceError as error:
+            raise ImproperlyConfigured(str(error)) from None
+        if means_postgresql:
+            self.features_class, self.ops_class = PostgreSQLFeatures, PostgreSQLOperations
+            self.SchemaEditorClass, self._cursor_class = PostgreSQLSchemaEditor, PostgreSQLCursor
+        super().__init__(settings_dict, *arguments, **options)
 
     def get_connection_params(self) -> dict[str, Any]:
         options = dict(self.settings_dict["OPTIONS"])
@@ -145,6 +180,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
             raise ImproperlyConfigured("transaction_mode must be one of " + ", ".join(sorted(self.transaction_modes)))
         self.transaction_mode = mode
         options.pop("transaction_mode", None)
+        options.pop(_compatibility.OPTION, None)
         options.pop("tls", None)
         options.pop("init_command", None)
         return {"url": url_of(self.settings_dict), "foreign_keys": True, **options}
@@ -156,7 +192,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         return connection
 
     def create_cursor(self, name: str | None = None) -> Cursor:
-        return Cursor(self.connection)
+        return self._cursor_class(self.connection)
 
     def _set_autocommit(self, autocommit: bool) -> None:
         super()._set_autocommit(autocommit)

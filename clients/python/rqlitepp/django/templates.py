@@ -17,3 +17,7 @@ def fill(template: str, **arguments: Sql) -> Sql:
             texts.append(f"({arguments[name][0]})")
             parameters += arguments[name][1]
     return "".join(texts), tuple(parameters)
+
+
+def joined(separator: str, parts: Sequence[Sql]) -> Sql:
+    return separator.join(sql for sql, _ in parts), tuple(value for _, values in parts for value in values)
