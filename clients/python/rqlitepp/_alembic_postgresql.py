@@ -19,7 +19,8 @@ from ._errors import IntegrityError, OperationalError
 from ._migration import child_tables, has_child_rows, query, stored_table
 from ._rebuild import Rebuild
 from ._sqlalchemy import ddl
-from ._sqlalchemy.ddl_values import as_written, conversion, default_sql, kind_of, refuse
+from ._sqlalchemy.ddl_values import as_written, conversion, default_sql, kind_of
+from ._sqlalchemy.kinds import refuse
 
 
 class CompatibleImpl(SQLiteImpl):
@@ -122,6 +123,8 @@ class CompatibleImpl(SQLiteImpl):
                 self._alter(table_name, f"ALTER COLUMN {old.name} TO {new}")
             if changes.get("name") not in (None, column_name):
                 self._alter(table_name, f"RENAME COLUMN {old.name} TO {quoted(changes['name'])}")
+                if (table_name, old.key) in self._sequences:
+                    self._sequences[table_name, folded(changes["name"])] = self._sequences.pop((table_name, old.key))
 
     def add_constraint(self, const: Any, **options: Any) -> None:
         if ddl.exists_in_postgresql(const):
@@ -246,7 +249,7 @@ class CompatibleImpl(SQLiteImpl):
         found, key = _constraints_by_name(element.table.name, table).get(folded(name or "")), table.primary_key
         if element._type_bound:
             return found if found and found.columns == (folded(element.table.columns[0].name),) else None
-        # An import does not keep the name of a serial primary key.
+        # An import without the option does not keep the name of a serial primary key.
         return found or (key if isinstance(element, sa.PrimaryKeyConstraint) and key and not key.name else None)
 
     def _rebuild(self, name: str, table: Table, values: dict[str, str] | None = None, dropped: str = "") -> None:
@@ -261,7 +264,10 @@ class CompatibleImpl(SQLiteImpl):
         rebuild.values |= values or {}
         if dropped:
             rebuild.drop_column(dropped)
-        rebuild.finish(f"_alembic_tmp_{name}")
+        rebuild.finish(f"_alembic_tmp_{name}", keeps_views=True)
+        if dropped:  # this changes nothing, but fails if a view or another table's trigger needs the dropped column
+            first = next(iter(table.columns.values())).name
+            self._alter(name, f"RENAME COLUMN {first} TO {first}")
         for child in sorted({name, *child_tables(driver, name)}):  # this also fails if a parent key is gone
             for (parent,) in self._query("SELECT parent FROM pragma_foreign_key_check(?) LIMIT 1", child):
                 message = f"FOREIGN KEY constraint failed: a row of {child} has no parent in {parent}"

@@ -9,7 +9,7 @@ import contextlib
 import re
 import warnings
 import weakref
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 from ._connection import Connection
 from ._definition import folded, names_in, normalized, quoted, without_qualifier
@@ -44,7 +44,8 @@ class Rebuild:
             self.table.triggers.remove(trigger)
             warnings.warn(f"this trigger was dropped with a column that it uses: {trigger}", stacklevel=1)
 
-    def finish(self, temporary_name: str) -> None:
+    def finish(self, temporary_name: str, keeps_views: bool = False) -> None:
+        """Without `keeps_views`, it fails as on a file if a view or another table's trigger uses the table."""
         self._check_generated_columns()
         name, temporary = quoted(self._name), quoted(temporary_name)
         columns = [one for one in self.table.columns.values() if one.key in self.values and not one.clause("AS")]
@@ -60,7 +61,8 @@ class Rebuild:
                     execute(self._connection, f"DROP TABLE {temporary}")
                 raise
             self._run(f"DROP TABLE {name}")
-            self._run(f"ALTER TABLE {temporary} RENAME TO {name}")
+            with _legacy_alter_table(self._connection) if keeps_views else contextlib.nullcontext():
+                self._run(f"ALTER TABLE {temporary} RENAME TO {name}")
         for sql in [*(index.sql for index in self.table.indexes.values()), *self.table.triggers]:
             self._run(sql)
         kept = [*self.table.indexes, *(_unquoted(_tokens(sql)[2]) for sql in self.table.triggers)]
@@ -93,6 +95,17 @@ class Rebuild:
                     f"cannot drop the column {min(missing).lower()} of {self._name}, because the generated column "
                     f"{column.name} uses it; drop that first"
                 )
+
+
+@contextlib.contextmanager
+def _legacy_alter_table(connection: Connection) -> Iterator[None]:
+    """RENAME TO then does not check the rest of the schema, which refers to a missing table until it has run."""
+    [(before,)] = query(connection, "PRAGMA legacy_alter_table")
+    execute(connection, "PRAGMA legacy_alter_table=1")
+    try:
+        yield
+    finally:
+        execute(connection, f"PRAGMA legacy_alter_table={before}")
 
 
 def drop_if_created_again(connection: Connection, sql: str) -> None:

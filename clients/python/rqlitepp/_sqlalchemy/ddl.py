@@ -18,7 +18,9 @@ from sqlalchemy.dialects.sqlite.base import SQLiteDDLCompiler, SQLiteTypeCompile
 
 from .._definition import Column, Constraint, folded, quoted
 from .._statement import _TOKEN, _tokens
-from .ddl_values import POSTGRESQL, as_written, default_sql, kind_of, literal, refuse
+from .ddl_values import POSTGRESQL, as_written, default_sql, kind_of
+from .kinds import refuse
+from .values import quote
 
 _logger = logging.getLogger("rqlitepp")
 
@@ -36,6 +38,8 @@ _OPTIONS = "where using include ops concurrently with tablespace not_valid ignor
 _FUNCTIONS = {"lower": "unicode_lower", "upper": "unicode_upper", "char_length": "length"}
 _SUFFIXES = {"PRIMARY": "pkey", "UNIQUE": "key", "REFERENCES": "fkey", "CHECK": "check"}
 _NAME_BYTES = 63
+# An index of SQLite cannot choose the position of NULLs. Strings and names are matched so that they are skipped.
+_NULLS = re.compile(f"(?i: NULLS (FIRST|LAST))|{_TOKEN.pattern}", _TOKEN.flags)
 
 
 class TypeCompiler(SQLiteTypeCompiler):
@@ -104,6 +108,7 @@ class DDLCompiler(SQLiteDDLCompiler):
         _check_options(index)
         if method := special_method(index):
             _logger.warning("the index %s is a B-tree, which cannot speed up the searches of %s", index.name, method)
+        text = _NULLS.sub(lambda match: "" if match[0].upper().startswith(" NULLS ") else match[0], text)
         if where is not None:
             where = sa.text(where) if isinstance(where, str) else where
             text += " WHERE " + self.sql_compiler.process(where, include_table=False, literal_binds=True)
@@ -207,7 +212,7 @@ def _check_of_type(column: str, type_: Any) -> str:
     if isinstance(type_, sa.Enum) and type_.native_enum:
         if not type_.enums:
             refuse(f"the enum {type_.name} without its labels", "list them")
-        return f"CHECK ({quoted(column)} IN ({', '.join(map(literal, type_.enums))}))"
+        return f"CHECK ({quoted(column)} IN ({', '.join(map(quote, type_.enums))}))"
     has_length = isinstance(type_, sa.String) and type_.length
     return f"CHECK (length({quoted(column)}) BETWEEN 0 AND {type_.length})" if has_length else ""
 

@@ -5,18 +5,20 @@ Each has the encoding of a bound parameter of that type. A spelling that is not 
 
 import contextlib
 import datetime
+import itertools
 import json
 import re
 import uuid
 from collections.abc import Callable
 from decimal import ROUND_HALF_UP, Decimal
-from typing import Any, NoReturn
+from typing import Any
 
-import sqlalchemy as sa
 from sqlalchemy.dialects.postgresql.base import PGDialect
 
-from .._compatibility import refusal
 from .._definition import normalized, unparenthesized
+from . import casts
+from .kinds import refuse
+from .values import BOOLEANS, quote
 
 # By the names of types in both databases. Any other type, such as an enum, is "text".
 _KINDS = {
@@ -25,11 +27,10 @@ _KINDS = {
     "float": r"REAL|FLOAT\d?|DOUBLE",
     "numeric": "NUMERIC|DECIMAL",
     "timestamp": "DATETIME|TIMESTAMP(TZ)?",
-    "json": "JSON(B|_TEXT)?",
-    "binary": "BLOB|BYTEA",
+    "jsonb": "JSON(B|_TEXT)?",
+    "bytea": "BLOB|BYTEA",
     **{kind: kind for kind in ("date", "time", "interval", "uuid")},
 }
-_TRUE, _FALSE = ("t", "true", "y", "yes", "on", "1"), ("f", "false", "n", "no", "off", "0")
 _NUMBER = r"[-+]?(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?"
 _TYPE = r'[\w."]+(?: varying| precision)?(?: ?\([\d, ]+\))?(?: with(?:out)? time zone)?'
 _UTC = "'utc'(?:::text)?"
@@ -43,47 +44,11 @@ _GENERATORS = {  # the type of each, and its SQL
     r"(\w+\.)?(gen_random_uuid|uuid_generate_v4|uuidv4)\(\)": ("UUID", _NEW_UUID),
     r"uuidv7\(\)": ("UUID", "replace(uuid7(), '-', '')"),
 }
-# By the old and the new kind. The result is NULL for a value that cannot be converted.
-_CONVERSIONS = {
-    ("boolean", "integer"): "{0}",
-    ("boolean", "text"): "CASE {0} WHEN 1 THEN 'true' WHEN 0 THEN 'false' END",
-    ("date", "text"): "{0}",
-    ("date", "timestamp"): "{0} || ' 00:00:00.000000'",
-    ("float", "integer"): "CASE WHEN abs({0} - round({0})) = 0.5 THEN 2 * round({0} / 2) ELSE round({0}) END",
-    ("float", "numeric"): "CAST(printf('%.15g', {0}) AS NUMERIC)",
-    ("integer", "boolean"): "{0} <> 0",
-    ("integer", "float"): "{0}",
-    ("integer", "numeric"): "{0}",
-    ("integer", "text"): "CAST({0} AS TEXT)",
-    ("numeric", "float"): "{0}",
-    ("numeric", "integer"): "CASE typeof({0}) WHEN 'integer' THEN {0} ELSE round({0}) END",
-    ("text", "boolean"): (
-        f"CASE WHEN lower(trim({{0}})) IN {_TRUE} THEN 1 WHEN lower(trim({{0}})) IN {_FALSE} THEN 0 END"
-    ),
-    ("text", "date"): "CASE WHEN date({0}, '+0 days') = {0} THEN {0} END",
-    ("text", "float"): f"CASE WHEN trim({{0}}) REGEXP '^{_NUMBER}$' THEN CAST({{0}} AS REAL) END",
-    ("text", "integer"): r"CASE WHEN trim({0}) REGEXP '^[-+]?[0-8]?\d{{1,18}}$' THEN CAST({0} AS INTEGER) END",
-    ("text", "json"): "CASE WHEN json_valid({0}) THEN {0} END",
-    ("text", "numeric"): r"CASE WHEN trim({0}) REGEXP '^[-+]?\d+(\.\d*)?$' AND length({0}) < 17 THEN {0} + 0 END",
-    ("text", "timestamp"): (
-        r"CASE WHEN {0} REGEXP '^.{{10}}[ T\d:.]*(Z|\+[0:]+)?$' THEN datetime_us(unixepoch_us({0})) END"
-    ),
-    ("text", "uuid"): "replace(uuid_str({0}), '-', '')",
-    ("timestamp", "date"): "substr({0}, 1, 10)",
-    ("timestamp", "time"): "substr({0}, 12)",
-    ("uuid", "text"): "uuid_str({0})",
-}
+# Text with more digits than the kind can store. A cast would lose them permanently.
+_TOO_LONG = {"integer": "abs(CAST({0} AS REAL)) > 9.2e18", "numeric": r"{0} REGEXP '[1-9](\.?\d){{14,}}\.?[1-9]'"}
 
 POSTGRESQL = PGDialect(paramstyle="named")
 POSTGRESQL._backslash_escapes = False
-
-
-def refuse(construct: str, advice: str = "") -> NoReturn:
-    raise sa.exc.CompileError(refusal(construct, advice))
-
-
-def literal(text: str) -> str:
-    return "'" + text.replace("'", "''") + "'"
 
 
 def kind_of(type_name: str) -> str:
@@ -104,13 +69,15 @@ def default_sql(written: str, type_name: str) -> str | None:
         return f"({operand})"  # from the reflection of such a default
     with contextlib.suppress(ValueError, ArithmeticError, KeyError):
         if generator := _generator(operand):
-            return f"({_converted(generator[1], [generator[0], *types, type_name], '')})"
+            if generator[1] == _NOW and kind_of(type_name) == "date":
+                return "CURRENT_DATE"  # as in an imported table, so that autogenerate finds no change
+            return f"({_converted(generator[1], [generator[0], *types, type_name])})"
         if not re.fullmatch(rf"(?i)('[^']*')+|{_NUMBER}|true|false", operand):
             return None
         text = operand[1:-1].replace("''", "'") if operand[0] == "'" else operand.lower()
         if all(kind_of(one) == kind_of(type_name) for one in types):
             return _constant(text, types[0] if types and kind_of(type_name) == "timestamp" else type_name)
-        return f"({_converted(_constant(text, types[0]), [*types, type_name], 'a default')})"
+        return f"({_converted(_constant(text, types[0]), [*types, type_name])})"
     return None
 
 
@@ -118,27 +85,29 @@ def conversion(value: str, column: str, old_type: str, new_type: str, using: str
     """The SQL for the new `value` of a column whose type changes. It fails for a value that cannot be converted."""
     operand, types = _without_casts(using or column)
     if normalized(operand) == normalized(column):
-        return _converted(value, [old_type, *types, new_type], f"a value of {column}")
+        return _converted(value, [old_type, *types, new_type])
     return default_sql(str(using), new_type) or refuse(
         f"postgresql_using={using!r}", "cast only the column itself, or fill a new column with an UPDATE"
     )
 
 
-def _converted(value: str, types: list[str], subject: str) -> str:
-    """`subject` names the value in an error. It is empty if the conversion cannot fail."""
-    for old, new in zip(types, types[1:], strict=False):
-        kinds = kind_of(old), kind_of(new)
-        template = "{0}" if kinds[0] == kinds[1] else _CONVERSIONS.get(kinds)
-        if template is None:
-            refuse(f"converting {old} to {new}", "fill a new column with an UPDATE")
-        if template != "{0}":
-            result, error = template.format(f"({value})"), literal(f"cannot convert {subject} to {new}: ")
-            checked = f"CASE WHEN ({value}) IS NOT NULL THEN coalesce({result}, raise_error({error} || ({value}))) END"
-            value = checked if subject else result
-        if (scale := _scale(new)) is not None and scale != _scale(old):  # round() alone takes 2.675 for 2.67499...
-            rounded = f"round(printf('%.15g', ({value}) * 1e{scale})) / 1e{scale}"
-            value = f"CASE WHEN ({value}) + 0.0 <> round({value}, {scale}) THEN {rounded} ELSE {value} END"
+def _converted(value: str, types: list[str]) -> str:
+    """`value` has the first type, and is cast to each of the others."""
+    for old, new in itertools.pairwise(types):
+        source, target = kind_of(old), kind_of(new)
+        if (source, target) == ("timestamp", "text"):  # the table does not say whether the text has an offset
+            refuse("converting a timestamp column to text", "fill a new column with an UPDATE")
+        if source == "text" and target in _TOO_LONG:
+            error = casts.unsupported(f"converting a number with so many digits to {new}")
+            value = f"iif({_TOO_LONG[target].format(value)}, {error}, {value})"
+        value = casts.convert(value, source, "timestamptz" if target == "timestamp" and _has_zone(new) else target)
+        if (scale := _scale(new)) is not None and scale != _scale(old) and source != "integer":
+            value = f"({casts.ROUND_DECIMAL.format(value, scale)})"
     return value
+
+
+def _has_zone(type_name: str) -> bool:
+    return bool(re.search("(?i)TZ|WITH TIME", type_name))
 
 
 def _without_casts(sql: str) -> tuple[str, list[str]]:
@@ -181,21 +150,21 @@ def _constant(text: str, type_name: str) -> str:
         return f"{number.normalize():f}"
     if kind == "timestamp":
         time = datetime.datetime.fromisoformat(text)
-        if time.tzinfo and re.search("(?i)TZ|WITH TIME", type_name):  # a timestamp without a zone ignores the offset
+        if time.tzinfo and _has_zone(type_name):  # a timestamp without a zone ignores the offset
             time = time.astimezone(datetime.UTC)
-        return literal(time.replace(tzinfo=None).isoformat(" ", "microseconds"))
-    if kind == "binary" and "\\" not in text.removeprefix("\\x"):
+        return quote(time.replace(tzinfo=None).isoformat(" ", "microseconds"))
+    if kind == "bytea" and "\\" not in text.removeprefix("\\x"):
         data = bytes.fromhex(text[2:]) if text.startswith("\\x") else text.encode()
         return f"(x'{data.hex()}')"
     return _ENCODERS[kind](text)
 
 
 _ENCODERS: dict[str, Callable[[str], str]] = {
-    "boolean": lambda text: (dict.fromkeys(_TRUE, "1") | dict.fromkeys(_FALSE, "0"))[text.strip().lower()],
-    "date": lambda text: literal(str(datetime.datetime.fromisoformat(text).date())),
+    "boolean": lambda text: str(int(BOOLEANS[text.strip().lower()])),
+    "date": lambda text: quote(str(datetime.datetime.fromisoformat(text).date())),
     "interval": lambda text: _constant(str(datetime.datetime(1970, 1, 1) + _duration(text)), "TIMESTAMP"),
-    "json": lambda text: literal(json.dumps(json.loads(text))),
-    "text": literal,
-    "time": lambda text: literal(f"{datetime.time.fromisoformat(text):%H:%M:%S.%f}"),
-    "uuid": lambda text: literal(uuid.UUID(text).hex),
+    "jsonb": lambda text: quote(json.dumps(json.loads(text))),
+    "text": quote,
+    "time": lambda text: quote(f"{datetime.time.fromisoformat(text):%H:%M:%S.%f}"),
+    "uuid": lambda text: quote(uuid.UUID(text).hex),
 }
