@@ -22,7 +22,8 @@ ESCAPES = r"\d \D \s \S \w \W \n \. \\ \B \b \- \] \u00e9 \x41".split()
 MEMBERS = [*ESCAPES, *"a-z A-Z 0-9 à-ÿ Ǆ-ǅ !-- ^ & ~".split(), *(f"[:{name}:]" for name in CLASSES)]
 RARE = r"\y \1 (?=a) [[:upper:]] [[.a.]] a{,2} a{01} (?n) \101 [[:<:]]".split()
 VERDICT = """CREATE FUNCTION accepts(sql text) RETURNS boolean LANGUAGE plpgsql
-  AS 'BEGIN EXECUTE sql; RETURN true; EXCEPTION WHEN integrity_constraint_violation THEN RETURN false; END';"""
+  AS 'BEGIN EXECUTE sql; RETURN true;
+  EXCEPTION WHEN integrity_constraint_violation OR string_data_right_truncation THEN RETURN false; END';"""
 TEXTS = ["", "a", "ab", "AB", "éb", "Éb", "xab", " ab ", "ab\n", "é"]
 ARRAYS = [("{}", "[]"), ("{1}", "[1]"), ("{{1,2},{3,4}}", "[[1,2],[3,4]]")]
 DOCUMENTS = ["{}", "[]", "1", "1.5", '"a"', "true", "false", "null"]
@@ -36,6 +37,8 @@ OTHER_CHECKS = [
     ),
     ('text COLLATE "C"', "v = lower(v)", TEXTS),
     ("char(4)", "v ~ '^.b  $'", TEXTS),
+    *(("text", check, [*"aAkKsſ\u212a"]) for check in ("v ~ '^(a|[aA])$'", "v ~* '^(k|s)$'", "v ~ '[a-z]|[Kk]'")),
+    ("varchar(2)", "v <> 'a'", TEXTS),
     ("citext", "v ~ '^[aé]b$'", TEXTS),
     ("slug", "v <> 'a'", TEXTS),
     ("int[]", "cardinality(v) > 0", ARRAYS),

@@ -123,7 +123,7 @@ def documents(texts: list[str], column: Column) -> list[str]:
     between = "".join(between.replace(" ", "").split())
     parts[::2] = between.replace(",", "," + style.space).replace(":", ":" + style.space).split('"')
     whole = '"'.join(parts)
-    expect(between.isascii() and "\\" not in between)
+    expect(between.isascii() and "\x7f" not in between and "\\" not in between)
     whole = re.sub(r"\\(?:u....(?:\\u....)*|[^bfnrt])", lambda match: style.string(f'"{match[0]}"')[1:-1], whole)
     if style.ensure_ascii and (not whole.isascii() or "\x7f" in whole):
         whole = re.sub("[^\0-~][^\0-~]*", lambda match: json.dumps(match[0])[1:-1], whole)

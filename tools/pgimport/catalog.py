@@ -32,6 +32,11 @@ class Type:
         name = self.name.replace(" without time zone", "").replace(" with time zone", "tz")
         return {"character varying": "varchar", "character": "char", "bpchar": "char"}.get(name, name)
 
+    @property
+    def length(self) -> int:
+        """Of varchar(n) and char(n), and otherwise 0."""
+        return self.modifiers[0] if self.modifiers and self.kind in ("varchar", "char") else 0
+
 
 @dataclass
 class Attribute:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from .catalog import Table, Type
 from .dump import PG_DUMP, Refusal
-from .stacks import DIGITS_OF_REAL, Destination, Stack, unpadded
+from .stacks import DIGITS_OF_REAL, JSON, SQLALCHEMY, Destination, Stack, unpadded
 from .values import NeedsText, Value, converter
 
 DECLARED = {
@@ -27,10 +27,17 @@ class Options:
     table_checks: bool = False
     means_postgresql: bool = False  # the application has compatibility=postgresql
 
+    @property
+    def follows_sqlalchemy_dialect(self) -> bool:
+        """Whether to define columns as the dialect does with compatibility=postgresql, which Alembic relies on."""
+        return self.means_postgresql and self.stack is SQLALCHEMY
+
     def chosen_type(self, table: Table, column: str) -> str | None:
         return self.types.get(f"{table.name[-1]}.{column}") or self.types.get(table.columns[column].type.kind)
 
     def usual_type(self, source: Type) -> str:
+        if self.follows_sqlalchemy_dialect and source.kind in JSON:
+            return "JSON_TEXT"  # with text affinity, a document that is a number keeps its digits
         declared = (DECLARED | self.stack.declared).get(source.kind, "TEXT")
         if (
             source.kind not in ("numeric", "varchar", "char")
@@ -74,5 +81,5 @@ class Column:
             ) from None
         except Refusal as refusal:
             raise Refusal(f"column {self.name}: {refusal}") from None
-        except (ValueError, ArithmeticError):
+        except (ValueError, ArithmeticError, IndexError):
             raise Refusal(f"column {self.name} has the malformed value {text!r:.60}; {PG_DUMP}") from None

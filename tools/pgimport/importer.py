@@ -64,7 +64,7 @@ class Import:
         for table in tables:
             self.step = f"checking the foreign keys of {table.name[-1]}"
             rows.check_foreign_keys(self.db, table.name[-1])
-            self.report.describe_columns(table)
+            self.report.describe_columns(table, table.name in self.created)
             if table.name not in self.created:
                 self.report.remark(Danger.MINOR, "existing tables keep their own defaults, constraints and indexes")
         self.report.describe_other_objects(self.catalog)

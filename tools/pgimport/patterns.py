@@ -123,6 +123,10 @@ def character_set(ranges: Ranges, is_negated: bool = False, has_letters: bool = 
     text = spelled(ranges)
     if not is_negated and len({code for pair in ranges for code in pair}) == 1:
         return Fragment(text, 4)
+    if not is_negated and re.fullmatch("[A-Z][a-z]", text):
+        # RE2 turns [Aa] into a letter that ignores case, and merges that wrongly with other alternatives: a|[Aa] misses
+        # A, and s|[Kk] matches the Kelvin sign. It does not merge a group.
+        return Fragment(f"([{text}])", 4)
     size = sum(2 if last < 128 else 16 for _, last in set(ranges) - set(CLASSES["alpha"] if has_letters else ()))
     text = f"[{'^' * is_negated}{LETTERS * has_letters}{text}]"
     return Fragment(text, size + 10 * is_negated + SIZE_OF_LETTERS * has_letters)

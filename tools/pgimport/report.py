@@ -43,7 +43,7 @@ OBJECT_DANGERS = {
 
 class Report:
     def __init__(self, options: Options) -> None:
-        self.stack = options.stack
+        self.options, self.stack = options, options.stack
         self.changes: Counter[tuple[str, str]] = Counter()  # by column and kind of change
         self._notes: dict[tuple[Danger, str], set[str]] = defaultdict(set)  # the subjects of each note
         self._at_risk: list[str] = []
@@ -58,12 +58,12 @@ class Report:
         """A note that is not about a table."""
         self._notes[danger, note] = set()
 
-    def describe_columns(self, table: Table) -> None:
+    def describe_columns(self, table: Table, is_new: bool) -> None:
         for name, column in table.columns.items():
             kind = column.type.kind
             if caution := self.stack.cautions.get(kind, CAUTIONS.get(kind, OPAQUE)):
                 self.add(Danger.RESULTS, table, name, caution)
-            if kind in ("varchar", "char") and column.type.modifiers:
+            if column.type.length and not (is_new and self.options.follows_sqlalchemy_dialect):
                 self.add(Danger.WRITES, table, name, "the type does not limit the length")
             if column.collation:
                 self.add(Danger.RESULTS, table, name, f"the collation {column.collation} was not carried over")

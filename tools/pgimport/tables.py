@@ -49,7 +49,7 @@ class NewTable:
                 quoted(name),
                 "" if options.chosen_type(table, name) else column.type.kind,
                 column.collation,
-                sum(column.type.modifiers[:1]),
+                column.type.length,
             )
             for name, column in table.columns.items()
         }
@@ -222,6 +222,8 @@ class NewTable:
         sql = " NOT NULL" if column.not_null else ""
         if collation := COLLATIONS.get(column.type.kind):
             sql += f" COLLATE {collation}"
+        if column.type.length and self.options.follows_sqlalchemy_dialect:
+            sql += f" CHECK (length({quoted(name)}) BETWEEN 0 AND {column.type.length})"
         if column.type.labels:
             sql += f" CHECK ({quoted(name)} IN ({', '.join(map(literal, column.type.labels))}))"
         return sql
