@@ -23,6 +23,12 @@ class Move:
         return [sys.executable, "-B", f"{HERE}/move_test.py", self.stack, *command], version
 
 
+class MoveBack:
+    def install(self, folder: str) -> Installed:
+        version = call("sqlite3", [tool("sqlite3"), "-version"], folder).split()[0]
+        return [sys.executable, "-B", f"{HERE}/move_back.py"], f"sqlite3 {version}"
+
+
 def install_go(folder: str) -> Installed:
     go = tool("go")
     shutil.copytree(f"{HERE}/move-go", folder, dirs_exist_ok=True)
@@ -58,7 +64,8 @@ def install_prisma(folder: str) -> Installed:
     return [node, "main.js"], json.loads((prisma / "package.json").read_text())["version"]
 
 
-CLIENTS = {
+CLIENTS: dict[str, Move | MoveBack] = {
+    "move-back": MoveBack(),
     "move-django": Move("django", PythonDriver("move_django.py", "django", "psycopg[binary]").install),
     "move-sqlalchemy": Move("sqlalchemy", PythonDriver("move_sqlalchemy.py", "sqlalchemy", "psycopg[binary]").install),
     "move-jdbc": Move("jdbc", install_jdbc),
