@@ -36,7 +36,8 @@ TABLE = sa.Table(
 NAMES = {**vars(sa), "sa": sa, "pg": pg, "t": TABLE, "c": TABLE.c, "f": sa.func, "TYPES": TYPES}
 NAMES |= {"datetime": dt, "Decimal": Decimal, "UUID": UUID}
 
-MOMENTS = "2024-02-29 2023-12-31T23:59:59.999999 2024-03-31T02:30 2024-10-27T02:30:00.25 2021-01-03T12:00:10 1969-07-20T20:17:40.5"
+MOMENTS = """2024-02-29 2023-12-31T23:59:59.999999 2024-03-31T02:30 2024-10-27T02:30:00.25
+    2021-01-03T12:00:10 1969-07-20T20:17:40.5"""
 TIMES = [dt.datetime.fromisoformat(text) for text in MOMENTS.split()]
 DOCUMENTS = [{}, [], {"a": 1}, {"a": "Ž", "b": None}, {"b": True, "a": 1}, ["a", 1], [{"a": 1, "b": 2}], {'x."é': "1"}]
 VALUES = {
@@ -57,7 +58,7 @@ VALUES = {
     "key": ["a", "b", 'x."é'],
     "path": [("a",), ("a", "b", 1), (0, "a"), ("-1",)],
     "like": ["a%", "%A%", "ž%", "_", "a\\%", "a\\_b", "%\\\\%", "[a]%", "%*?", "%", "%i"],
-    "regex": ["^a", r"^\w+$", r"\d\s", "ß.", "[A-Z]|ž", r"[^\w,]", r"\W"],
+    "regex": ["^(a|[Aa])$", r"^\w+$", r"\d\s", "ß.", "[A-Z]|ž", r"[^\w,]", r"\W"],
     "unit": "year quarter month week day hour minute second milliseconds".split(),
     "field": "year quarter month week day hour minute dow isodow doy isoyear microseconds".split(),
     "zone": ["UTC", "Europe/Berlin", "America/St_Johns"],
@@ -98,14 +99,17 @@ GRAMMAR = {
         f.timezone($zone, c.ts1); f.to_timestamp(<real>); f.coalesce(<date>, <tz>)""",
     "date": "cast(<ts>, Date); f.date(<tz>); <date> + <int>; <date> - $int",
     "time": "cast(<ts>, Time)",
-    "span": "<ts> - <ts>; <tz> - <date>; <span> + <span>; -<span>; <span> * $int; f.make_interval(0, 0, 0, <int>, $int)",
+    "span": """<ts> - <ts>; <tz> - <date>; <span> + <span>; -<span>; <span> * $int
+        f.make_interval(0, 0, 0, <int>, $int)""",
     "uuid": "cast(f.upper(cast(<uuid>, Text)), Uuid)",
     "enum": "cast(cast(<enum>, Text), TYPES['enum'])",
-    "json": "<json>[$key]; <json>[$divisor]; <json>[$path]; f.jsonb_build_object('a', <int>, 'b', <text>, 'c', <bool>, type_=pg.JSONB)",
-    "inexact": """<int> / $divisor; <num> / f.nullif(<int>, 0); f.round(<num>, 1); f.sqrt(f.abs(<int>)); f.power(<num>, 2)
+    "json": """<json>[$key]; <json>[$divisor]; <json>[$path]
+        f.jsonb_build_object('a', <int>, 'b', <text>, 'c', <bool>, type_=pg.JSONB)""",
+    "inexact": """<int> / $divisor; <num> / f.nullif(<int>, 0); f.round(<num>, 1); f.sqrt(f.abs(<int>))
+        f.power(<num>, 2); f.trunc(<num>); f.cos(<int>); f.log(f.abs(<real>) + 1); f.exp(c.real1)
         extract('epoch', <tz>); extract('epoch', <span>); f.date_part('second', <ts>); f.ln(f.abs(<real>) + 1)""",
     "aggregate": """f.count(<T>); f.min(<text>); f.max(<tz>); f.max(<enum>); f.sum(<int>); f.sum(<num>); f.avg(<int>)
-        f.sum(<span>); f.bool_and(<bool>); f.bool_or(<bool>); f.stddev(<num>); f.min(<date>)""",
+        f.sum(<span>); f.bool_and(<bool>); f.bool_or(<bool>); f.stddev(c.num1); f.min(<date>)""",
     "order": "<T>; <T>.desc(); <T>.asc().nulls_first(); <T>.desc().nulls_last()",
     "statement": """select(<T>, <bool>).order_by(c.id); select(<inexact>, <json>).order_by(c.id)
         select(c.id).where(<bool>).order_by(<order>, c.id).limit(9); select(<T>.label('x')).order_by(desc('x'))

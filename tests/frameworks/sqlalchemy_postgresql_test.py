@@ -21,7 +21,7 @@ from sqlalchemy import orm
 from sqlalchemy.dialects import postgresql as pg
 from sqlalchemy.dialects import sqlite
 from sqlalchemy.ext.asyncio import create_async_engine
-from sqlalchemy_grammar import NAMES, RULES, TABLE, VALUES, expand, random_rows
+from sqlalchemy_grammar import NAMES, ORDERED, RULES, TABLE, VALUES, expand, random_rows
 
 SEED, ROUNDS = os.environ.get("RQ_COMMIT_SEED", "1"), int(os.environ.get("RQ_ROUNDS", "1"))
 REFUSAL = "is not supported with compatibility=postgresql"
@@ -70,6 +70,11 @@ def test_every_rule_is_answered():
     assert_same(*(f"select({code})" for code in simple_cases(["aggregate"])))
 
 
+def test_comparisons_of_every_type():
+    rules = ["c.T1.in_([$T, $T])", "c.T1.not_in([$T] * 501)", "c.T1 >= literal($T, TYPES['T'])", "f.least(c.T1, c.T2)"]
+    assert_same(*(expand(random.Random(SEED), rule, 0, name) for rule in rules for name in ORDERED))
+
+
 def test_literals_mean_the_same_as_parameters():
     for code in simple_cases(["bool", "ts", "tz", "text"]):
         statement = build(code.replace("%(id)s", "id"))  # SQLAlchemy 2.0 takes that literal for a placeholder
@@ -81,7 +86,7 @@ def test_literals_mean_the_same_as_parameters():
 
 def test_random_statements():
     dice, counts, problems = random.Random(SEED), collections.Counter(), []
-    for _ in range(300 * ROUNDS):
+    for _ in range(250 * ROUNDS):
         code = expand(dice, "<statement>", dice.randint(1, 3))
         statement = build(code)
         wanted = outcome(reference, statement)
@@ -97,7 +102,7 @@ def test_random_statements():
             problems.append(f"{code}: {problem}")
     print(dict(counts))
     assert not problems, "\n".join([f"{len(problems)} with seed {SEED}:", *sorted(problems, key=len)[:15]])
-    assert counts["answered"] >= 0.88 * counts.total(), counts
+    assert counts["answered"] >= 0.95 * counts.total(), counts
 
 
 def test_cached_statements_follow_their_values():
@@ -106,6 +111,7 @@ def test_cached_statements_follow_their_values():
         "f.date_part({!r}, c.tz1)": "field",
         "f.timezone({!r}, c.ts1)": "zone",
         "c.text1.like({!r})": "like",
+        "c.text1.regexp_match({!r})": "regex",
         "c.json1.contains({!r})": "json",
         "f.date_trunc(bindparam('u'), c.ts1).params(u={!r})": "unit",
     }.items():
@@ -135,6 +141,11 @@ def test_other_statements():
         "insert(t).values(id=99, num1=Decimal('2.675'), int1=2.5, ts1='2024-05-01T10:00+02:00').returning(t)",
         "insert(t).values([{'id': 98, 'date1': f.to_timestamp(1)}, {'id': 99, 'date1': None}]).returning(t)",
         "pg.insert(t).from_select(['id', 'date1'], select(c.id + 25, c.ts1)).on_conflict_do_nothing().returning(t)",
+        "update(t).values(int1=select(f.sum((u := t.alias()).c.int1)).where(u.c.id < c.id).label('n')).returning(t)",
+        "select(c.id).order_by(c.id).offset(3).fetch(2)",
+        "union(select(c.id), select(c.int1)).order_by('id').offset(3).limit(null())",
+        "~exists().where(t.alias().c.int1 == c.id)",
+        "select((u := t.alias()).c.ts1).where(u.c.int1 == c.id).order_by(u.c.id).limit(1).label('x')",
         "update(t).ordered_values(('date1', c.ts1), (c.int1, c.int1 / 2)).returning(t)",
         "select(c.id).where(text('uuid1 = :u').bindparams(u=UUID(int=1))).order_by(c.id)",
         "select(c.id).where(tuple_(c.int1, c.uuid1).in_([(n, UUID(int=1)) for n in range(600)])).order_by(c.id)",
@@ -144,6 +155,9 @@ def test_other_statements():
 def test_invalid_values_are_errors():
     for code, message in {
         "c.id / c.int1": "division by zero",
+        "select(c.id).limit(-1)": "LIMIT must not be negative",
+        "select(select(c.id).label('x'))": "more than one row",
+        "update(t).values(int1=2**31)": "integer out of range",
         "c.id % 0": "division by zero",
         "cast(c.text1, Integer)": "invalid input syntax for type integer",
         "c.uuid1 == 'a0eebc99'": "invalid input syntax for type uuid",
@@ -159,6 +173,7 @@ def test_invalid_values_are_errors():
 def test_refusals_name_the_construct():
     for code, name in {
         "select(c.id).distinct(c.int1)": "DISTINCT ON",
+        "delete(t).returning(select(f.count()).select_from(t.alias()).label('n'))": "RETURNING",
         "pg.array([1])": "array",
         "column('tags', pg.ARRAY(Text)).contains(['a'])": "@> (array",
         "c.id == any_([1])": "ANY",
@@ -240,6 +255,10 @@ def use_the_orm(engine):
         session.get(Order, str(UUID(int=3))).total = Order.total * 3
         session.execute(sa.update(Order).where(Order.parts.any()).values(total=Order.total / 3))
         session.execute(sa.update(Order), [{"id": UUID(int=2), "total": Decimal("0.125")}])
+        highest = sa.select(f.max(orm.aliased(Order).total)).scalar_subquery()
+        session.execute(sa.update(Order).where(Order.name == "b").values(total=highest + 1))
+        session.get(Order, UUID(int=1)).total = highest + 1
+        session.flush()
         upsert = pg.insert(Order)
         upsert = upsert.on_conflict_do_update(*Order.__table_args__, set_={"wait": upsert.excluded.wait * 2.5})
         session.execute(upsert, [{"id": UUID(int=ord(name)), "name": name, "total": 2} for name in "žx"])
@@ -291,6 +310,7 @@ def test_without_the_option_sql_is_unchanged_and_warnings_are_logged_once():
 
 if __name__ == "__main__":
     warnings.simplefilter("ignore", sa.exc.SADeprecationWarning)  # about the types that SQLAlchemy has guessed
+    warnings.filterwarnings("ignore", "Column-expression-level unary distinct")
     with application(size=1) as shop:
         url = shop.setting("SQLAlchemy")
         ours = sa.create_engine(url + "&compatibility=postgresql")

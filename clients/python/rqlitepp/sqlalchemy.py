@@ -115,7 +115,9 @@ class Dialect(SQLiteDialect):
     @classmethod
     def get_dialect_cls(cls, url: URL) -> type["Dialect"]:
         """The class carries the option, because Alembic's offline mode shows the URL to no instance."""
-        return _CompatibleDialect if _compatibility.is_postgresql(url.query.get(_compatibility.OPTION)) else cls
+        if _compatibility.is_postgresql(url.query.get(_compatibility.OPTION)):
+            return _CompatibleDialect
+        return cls
 
     @classmethod
     def get_async_dialect_cls(cls, url: URL) -> type["AsyncDialect"]:

@@ -25,6 +25,7 @@ _STORED_TIME_COMPARISONS = {
     "<": "{0} < replace({1}, '.000000', '')",
     ">=": "{0} >= replace({1}, '.000000', '')",
 }
+_UNTYPED_ADVICE = "use a timedelta for an interval, and type_coerce() for other raw SQL"
 _TRANSLATED = operators.custom_op("translated")
 
 
@@ -55,6 +56,12 @@ class ExpressionCompiler(ParameterCompiler):
         is_enclosed = element.__visit_name__ in ("grouping", "tuple") or re.fullmatch(r'[\w."]+|%\(\w+\)s', sql)
         sql = sql if is_enclosed else f"({sql})"
         return sql if source == "unknown" else casts.convert(sql, source, kind)
+
+    def as_set(self, element: Any, options: Options) -> str:
+        """The operand of IN or EXISTS, where a subquery may have many rows."""
+        inner = unwrap(element)
+        sql: str = self.process(inner if isinstance(inner, sa.SelectBase) else element, **options)
+        return f"({sql})" if isinstance(inner, sa.SelectBase) else sql
 
     def visit_cast(self, cast: Any, **options: Any) -> str:
         kind = kinds.of_type(cast.type)
@@ -104,7 +111,7 @@ class ExpressionCompiler(ParameterCompiler):
         construct = f"{name if name[0].isalpha() else f'the operator {name} '}({', '.join(given)})"
         found = signatures.resolve(name, given)
         if found is None or (any(clauses.values()) and "{w}" not in str(found.template)):
-            kinds.refuse(construct, "replace raw SQL, or give it a type" if "unknown" in given else "")
+            kinds.refuse(construct, _UNTYPED_ADVICE if "unknown" in given else "")
         rendered = [
             self.constant(argument, construct, parameter == "document", options)
             if parameter in ("constant", "document")
@@ -206,14 +213,15 @@ class ExpressionCompiler(ParameterCompiler):
         is_list = inner.__visit_name__ == "clauselist"
         members = list(inner.clauses) if is_list else [right]
         kind = "unknown" if isinstance(left, sa.Tuple) else _common_kind("IN", left, *members)
+        is_parsed = kind_of(right) == "literal" and kind not in ("text", "enum", "unknown")
         if is_list and not isinstance(left, sa.Tuple):
             listed = f"({', '.join(self._compared(member, kind, options) for member in members)})"
-        elif self.is_derivable(inner) and kind not in ("text", "enum", "bytea", "unknown"):
+        elif self.is_derivable(inner) and (kind in kinds.TIMESTAMPS or is_parsed):
             listed = self.derive(inner, partial(_encode_list, kind), options)
         elif kind in kinds.TIMESTAMPS and kind_of(right) == "date":
             kinds.refuse("IN of a timestamp and a subquery of dates", "add a cast")
         else:
-            listed = self.process(right, **options)
+            listed = self.as_set(right, options)
         return f"({self._compared(left, kind, options)} {negation}IN {listed})"
 
     def _like(self, binary: Any, negation: str, ignores_case: bool, affixes: tuple[str, str], options: Options) -> str:

@@ -13,11 +13,13 @@ import sqlalchemy as sa
 from sqlalchemy.dialects import postgresql
 from sqlalchemy.util import LRUCache
 
+from .._errors import DataError
 from . import analysis, kinds, values
 from .plain import LockingCompiler
 
 _LIST_LENGTH_MAX = 500  # a statement can have many lists, but only 32,766 parameters
 _VARIANTS_MAX = 16
+_INTEGER_LIMITS = {sa.SmallInteger: 2**15, sa.Integer: 2**31}  # a reflected INTEGER may have been a bigint
 
 
 class _PackedList(str):
@@ -43,7 +45,15 @@ class ParameterCompiler(LockingCompiler):
 
     def _fitting_encoder(self, type_: Any) -> values.Processor:
         encode, stored = self._encoder(type_), kinds.stored_type(type_)
-        return lambda value: values.fit(stored, encode(value))
+        limit = None if type_._variant_mapping else _INTEGER_LIMITS.get(type(type_))
+
+        def fit(value: Any) -> Any:
+            value = values.fit(stored, encode(value))
+            if limit and isinstance(value, int) and not -limit <= value < limit:
+                raise DataError("integer out of range")
+            return value
+
+        return fit
 
     def _register(self, bind: Any) -> str:
         """Makes construct_params() find the value of a parameter that the SQL does not mention."""

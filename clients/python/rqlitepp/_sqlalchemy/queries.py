@@ -91,6 +91,31 @@ class QueryCompiler(ExpressionCompiler):
             _require_equality(compound._all_selected_columns)
         return super().visit_compound_select(compound, **options)
 
+    def _row_limit_clause(self, select: Any, **options: Any) -> str:
+        """For SQLite, a negative number means no limit, and NULL is an error."""
+        if select._fetch_clause is not None and any(select._fetch_clause_options.values()):
+            kinds.refuse("FETCH with ties or a percentage")
+
+        def count(word: str, element: Any, default: int) -> str:
+            if element is None:
+                return f" {word} {default}"
+            sql, error = self.operand(element, options, "integer"), casts.fail(f"{word} must not be negative")
+            return f" {word} iif({sql} < 0, {error}, coalesce({sql}, {default}))"
+
+        limit = select._limit_clause if select._fetch_clause is None else select._fetch_clause
+        return count("LIMIT", limit, -1) + count("OFFSET", select._offset_clause, 0)
+
+    def visit_grouping(self, grouping: Any, **options: Any) -> Any:
+        """SQLite would take the first row of a scalar subquery."""
+        sql = super().visit_grouping(grouping, **options)
+        if not isinstance(grouping, sa.ScalarSelect) or len(grouping.element._all_selected_columns) != 1:
+            return sql
+        error = casts.fail("more than one row returned by a subquery used as an expression")
+        return f"(WITH _rows(_value) AS {sql} SELECT iif(count(*) > 1, {error}, _value) FROM _rows)"
+
+    def visit_exists_unary_operator(self, exists: Any, operator: Any, **options: Any) -> str:
+        return "EXISTS " + self.as_set(exists.element, options)
+
     def group_by_clause(self, select: Any, **options: Any) -> Any:
         _require_equality(self._resolve_label(unwrap(key)) for key in select._group_by_clauses)
         return super().group_by_clause(select, **options)

@@ -82,6 +82,7 @@ _DIFFERENCE = "datetime_us(unixepoch_us({0}) - unixepoch_us({1}))"
 _PADDING = "substr(replace(hex(zeroblob({1})), '00', {2}), 1, max({1} - length({0}), 0))"
 _PADDED = {"lpad": _PADDING + " || substr({0}, 1, max({1}, 0))", "rpad": "substr({0}, 1, max({1}, 0)) || " + _PADDING}
 _LOGARITHM = f"iif({{0}} <= 0, {fail('cannot take logarithm of zero or a negative number')}, {{0}})"
+_ROOT = f"iif({{0}} < 0, {fail('cannot take square root of a negative number')}, sqrt({{0}}))"
 _PLACES = f"iif({{1}} < 0, {unsupported('round() to a negative number of places')}, {ROUND_DECIMAL})"
 
 _TABLE: dict[str, Template] = {}
@@ -117,8 +118,8 @@ for _kind in ("numeric", "float"):  # the first overload takes integers
     }
 for _kind in ("float", "numeric"):
     _TABLE |= {
-        **{f"{name}({_kind}) {_kind}": _call(name) for name in ("floor", "ceil", "ceiling", "trunc", "sign", "exp")},
-        f"sqrt({_kind}) {_kind}": f"iif({{0}} < 0, {fail('cannot take square root of a negative number')}, sqrt({{0}}))",
+        **{f"{name}({_kind}) {_kind}": name + "({0})" for name in ("floor", "ceil", "ceiling", "trunc", "sign", "exp")},
+        f"sqrt({_kind}) {_kind}": _ROOT,
         f"ln({_kind}) {_kind}": f"ln({_LOGARITHM})",
         f"log log10({_kind}) {_kind}": f"log10({_LOGARITHM})",
         f"^ pow power({_kind}, {_kind}) {_kind}": "iif({0} = 0 AND {1} < 0 OR {0} < 0 AND {1} != floor({1}), "
@@ -173,7 +174,8 @@ _TABLE |= {
     "replace(text, text, text) text": "CASE WHEN {2} IS NOT NULL THEN replace({0}, {1}, {2}) END",
     "substr substring(text, integer) text": "substr({0}, max({1}, 1))",
     "substr substring(text, integer, integer) text": "iif({2} < 0 AND {0} || {1} IS NOT NULL, "
-    f"{fail('negative substring length not allowed')}, substr({{0}}, max({{1}}, 1), max({{2}} + min({{1}} - 1, 0), 0)))",
+    f"{fail('negative substring length not allowed')}, "
+    "substr({0}, max({1}, 1), max({2} + min({1} - 1, 0), 0)))",
     "left(text, integer) text": "substr({0}, 1, iif({1} < 0, max(length({0}) + {1}, 0), {1}))",
     "right(text, integer) text": "substr({0}, 1 + iif({1} < 0, - {1}, max(length({0}) - {1}, 0)))",
     "strpos(text, text) integer": "instr({0}, {1})",
@@ -220,7 +222,8 @@ _TABLE |= {
     "?(jsonb, constant) boolean": documents.has_key,
     "?|(jsonb, constant) boolean": partial(documents.has_keys, " OR "),
     "?&(jsonb, constant) boolean": partial(documents.has_keys, " AND "),
-    "json_typeof jsonb_typeof(jsonb) text": "CASE json_type({0}) WHEN 'text' THEN 'string' WHEN 'integer' THEN 'number' "
+    "json_typeof jsonb_typeof(jsonb) text": "CASE json_type({0}) WHEN 'text' THEN 'string' "
+    "WHEN 'integer' THEN 'number' "
     "WHEN 'real' THEN 'number' WHEN 'true' THEN 'boolean' WHEN 'false' THEN 'boolean' ELSE json_type({0}) END",
     "json_array_length jsonb_array_length(jsonb) integer": "iif(json_type({0}) != 'array', "
     f"{fail('cannot get array length of a non-array')}, json_array_length({{0}}))",

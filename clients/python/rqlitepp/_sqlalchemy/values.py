@@ -185,7 +185,7 @@ class _Number(_Encoded):
             is_noise = self.scale is not None and number.is_finite() and abs(padded - number) < _unit(self.scale + 9)
             return padded if is_noise or float(padded) == value else number
 
-        return nullable(decode if self.asdecimal else float)
+        return nullable(decode) if self.asdecimal else nullable(float)
 
 
 class _Numeric(_Number, types.Numeric):

@@ -3,6 +3,7 @@
 from typing import Any
 
 import sqlalchemy as sa
+from sqlalchemy.sql import visitors
 
 from . import analysis, casts, kinds
 from .queries import QueryCompiler
@@ -44,6 +45,17 @@ def _assigned_select(insert: Any, defaults: dict[Any, Any]) -> Any:
     return select
 
 
+def _with_snapshot(update: Any) -> Any:
+    """A subquery must not see rows that are already updated. With FROM, SQLite computes all new values first."""
+    assigned = dict(getattr(update, "_ordered_values", None) or update._values or {}).values()
+    parts = (part for value in assigned if isinstance(value, sa.ClauseElement) for part in visitors.iterate(value))
+    if not any(isinstance(part, sa.ScalarSelect) for part in parts):
+        return update
+    (nothing,) = sa.select(sa.null().label("_nothing")).subquery().c
+    # The condition is always true. It mentions the table, or SQLAlchemy would warn about a Cartesian product.
+    return update.where(nothing.is_distinct_from(update.table.c[0].is_(None)))
+
+
 def _conflict_key(table: Any, name: str) -> list[Any]:
     """The columns of the constraint that has this name, or would get it from PostgreSQL."""
     for key in getattr(table, "constraints", ()):
@@ -55,11 +67,25 @@ def _conflict_key(table: Any, name: str) -> list[Any]:
 
 
 class Compiler(QueryCompiler):
+    _changed_table: Any = None  # while RETURNING is compiled
+
     def visit_insert(self, insert: Any, **options: Any) -> Any:
         return super().visit_insert(self._with_casts(insert, "default"), **options)
 
     def visit_update(self, update: Any, **options: Any) -> Any:
-        return super().visit_update(self._with_casts(update, "onupdate"), **options)
+        return super().visit_update(_with_snapshot(self._with_casts(update, "onupdate")), **options)
+
+    def returning_clause(self, statement: Any, columns: Any, **options: Any) -> Any:
+        self._changed_table = statement.table
+        sql = super().returning_clause(statement, columns, **options)
+        self._changed_table = None
+        return sql
+
+    def visit_table(self, table: Any, **options: Any) -> Any:
+        """In SQLite, such a subquery would see some of the changes."""
+        if self._changed_table is not None and table.name == self._changed_table.name:
+            kinds.refuse("a subquery in RETURNING that reads the changed table")
+        return super().visit_table(table, **options)
 
     def _with_casts(self, original: Any, default_name: str) -> Any:
         statement, table, defaults = original._generate(), original.table, {}
