@@ -7,6 +7,7 @@ the server can do that and otherwise in a rebuild, so the table keeps everything
 import contextlib
 import dataclasses
 import logging
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -21,6 +22,8 @@ from ._rebuild import Rebuild
 from ._sqlalchemy import ddl
 from ._sqlalchemy.ddl_values import as_written, conversion, default_sql, kind_of
 from ._sqlalchemy.kinds import refuse
+
+_DEPENDS_ON_ENCODING = re.compile(r"(?i)'|(lower|upper|length|trim|substr) ?\(")
 
 
 class CompatibleImpl(SQLiteImpl):
@@ -114,8 +117,8 @@ class CompatibleImpl(SQLiteImpl):
             if changes.get("nullable") is not None:
                 new = new.with_not_null(not changes["nullable"])
             if (default := changes.get("server_default", False)) is not False:
-                type_name = self._type_of(new, changes.get("type_") or changes.get("existing_type"))
-                new = new.with_clause("DEFAULT", self._default_clause(default, type_name))
+                given = changes.get("type_") or changes.get("existing_type")
+                new = new.with_clause("DEFAULT", self._default_clause(default, new, given))
             table.put(new)
             if values or not new.is_stored_like(old):
                 self._rebuild(table_name, table, values)
@@ -183,8 +186,8 @@ class CompatibleImpl(SQLiteImpl):
         table.remove(one for one in old.constraints if ddl.enforced_by(one))
         conditions = [one.text for one in table.constraints if old.key in one.columns]
         conditions += [index.definition for index in table.indexes.values() if index.uses(old.key)]
-        if kinds[0] != kinds[1] and any("'" in text for text in conditions):  # it would keep the old encoding
-            refuse(f"changing the type of {old.name} while a check or an index compares it with a constant")
+        if kinds[0] != kinds[1] and any(map(_DEPENDS_ON_ENCODING.search, conditions)):
+            refuse(f"changing the type of {old.name} while a check or an index uses it as text", "drop that first")
         is_key = table.primary_key and table.primary_key.columns == (old.key,)
         if is_key and kinds[1] != "integer":
             table.remove_autoincrement()
@@ -212,11 +215,17 @@ class CompatibleImpl(SQLiteImpl):
             return name if name in ("TIMESTAMPTZ", "INTERVAL") else column.type
         return column.type
 
-    def _default_clause(self, default: Any, type_name: str) -> str:
+    def _default_clause(self, default: Any, column: Column, given_type: Any) -> str:
         if isinstance(default, sa.Computed | sa.Identity):
             refuse(f"{type(default).__name__} in alter_column()")
         default = getattr(default, "arg", None) if isinstance(default, sa.FetchedValue) else default
-        return "" if default is None else f"DEFAULT {self._compiler().default(default, type_name)}"
+        if default is None:
+            return ""
+        type_name = self._type_of(column, given_type)
+        sql = self._compiler().default(default, type_name)
+        if given_type is None and type_name == "TIMESTAMPTZ" and sql != self._compiler().default(default, "TIMESTAMP"):
+            refuse("a default with an offset from UTC, for an unknown type of timestamp,", "pass existing_type")
+        return f"DEFAULT {sql}"
 
     def _add_constraint(self, table_name: str, element: Any) -> None:
         table, compiler = self._table(table_name), self._compiler()
@@ -228,6 +237,8 @@ class CompatibleImpl(SQLiteImpl):
         if new.keyword == "CHECK":
             self._alter(table_name, f"ADD {new.text}")
             return
+        if new.keyword == "REFERENCES" and any(_actions(one) != _actions(new) for one in table.like(new)):
+            refuse("a second foreign key with the same columns but other actions", "drop the first")
         table.add(new)
         last_id = self._prepare_primary_key(table_name, table, new) if new.keyword == "PRIMARY" else None
         self._rebuild(table_name, table)
@@ -302,6 +313,11 @@ def _column(table: Table, table_name: str, name: str) -> Column:
     if not (column := table.column(name)):
         raise OperationalError(f"no such column: {table_name}.{name}")
     return column
+
+
+def _actions(foreign_key: Constraint) -> set[str]:
+    """SQLite runs those of several keys in another order than PostgreSQL."""
+    return set(re.findall(r"ON (?:DELETE|UPDATE) (?:CASCADE|SET \w+)", foreign_key.text.upper()))
 
 
 def _constraints_by_name(table_name: str, table: Table) -> dict[str, Constraint]:
