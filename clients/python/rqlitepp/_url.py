@@ -84,7 +84,10 @@ def _settings(match: re.Match[str], overrides: Mapping[str, object]) -> Settings
     if _switch("check_same_thread", options.pop("check_same_thread", "off")):
         raise InterfaceError("check_same_thread must be False, because threads can always share a connection")
     if unknown := sorted(options.keys() - _OPTIONS):
-        raise InterfaceError(f"unknown option {unknown[0]}; the options are {', '.join(_OPTIONS)}")
+        raise InterfaceError(
+            f"unknown option {unknown[0]}; the options are {', '.join(_OPTIONS)}; "
+            "SQLAlchemy's URL and Django's OPTIONS also take compatibility"
+        )
     level = options.get("level", "linearizable").lower()
     if level not in _LEVELS:
         raise InterfaceError(f"level must be one of {', '.join(_LEVELS)}")
