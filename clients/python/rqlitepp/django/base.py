@@ -88,7 +88,9 @@ class DatabaseFeatures(features.DatabaseFeatures):
 
 
 class PostgreSQLFeatures(DatabaseFeatures):
+    greatest_least_ignores_nulls = True
     has_case_insensitive_like = False
+    json_key_contains_list_matching_requires_list = True
     max_query_params = 999  # for the size of batches, because the SQL can repeat a parameter
     nulls_order_largest = True
     supports_covering_indexes = True

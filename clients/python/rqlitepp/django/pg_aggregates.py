@@ -29,6 +29,8 @@ def aggregate(compiler: Any, node: Any) -> Sql | None:
         refuse(f"{name} of {type_of(source)}")
     if name not in _RENAMED and name not in _SAME and isinstance(source, models.Aggregate):
         refuse(f"the aggregate {name}", "to call a function of SQLite, give its class an as_sqlite() method")
+    if source is not node and getattr(source, "filter", None):
+        source = _with_guarded_argument(compiler, source)
     call = _renamed(compiler, source, name) if name in _RENAMED else source.as_sql(compiler, compiler.connection)
     if source is not node:
         window = node.copy()
@@ -37,9 +39,21 @@ def aggregate(compiler: Any, node: Any) -> Sql | None:
     if name == "STRING_AGG" and source.distinct:
         delimiter = compiler.operand(source.source_expressions[1])
         return fill("replace(replace({a}, x'ff2c', {b}), x'ff', '')", a=call, b=delimiter)
-    if name == "SUM" and (scale := scale_of(source)):
+    if name == "SUM" and (scale := scale_of(node)):
         return fill(f"round({{a}}, {scale})", a=call)
     return fill("nullif({a}, '[]')", a=call) if name in ("ARRAY_AGG", "JSONB_AGG") else call
+
+
+def _filter(compiler: Any, node: Any) -> Any:
+    return compiler.operand(getattr(node.filter, "condition", node.filter))  # Django 6 wraps it
+
+
+def _with_guarded_argument(compiler: Any, node: Any) -> Any:
+    """In a window, SQLite evaluates the argument before the filter, which may be there to avoid an error."""
+    node, first = node.copy(), node.source_expressions[0]
+    guarded = fill("CASE WHEN {a} THEN {b} END", a=_filter(compiler, node), b=compiler.operand(first))
+    node.source_expressions[0] = Compiled(guarded, first.output_field)
+    return node
 
 
 def _renamed(compiler: Any, node: Any, name: str) -> Sql:
@@ -56,5 +70,4 @@ def _renamed(compiler: Any, node: Any, name: str) -> Sql:
     call = fill(_RENAMED[name] + "{a}", a=joined(" ", parts))
     if not node.filter:
         return call
-    condition = compiler.operand(getattr(node.filter, "condition", node.filter))  # Django 6 wraps it
-    return joined(" ", [call, fill("FILTER (WHERE {a})", a=condition)])
+    return joined(" ", [call, fill("FILTER (WHERE {a})", a=_filter(compiler, node))])

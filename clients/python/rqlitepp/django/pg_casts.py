@@ -16,6 +16,7 @@ from .pg_types import (
     check_field,
     field_type,
     refuse,
+    refused,
     scale_of,
     stored_field,
     type_of,
@@ -54,6 +55,8 @@ _CASTS = {
     ("jsonb", "float"): _parsed("float", _FLOAT, "CAST({a} AS REAL)"),
     ("jsonb", "integer"): _parsed("integer", _FLOAT, "CAST(iif({a} GLOB '*[.eE]*', round({a}), {a}) AS INTEGER)"),
     ("jsonb", "numeric"): _parsed("numeric", _FLOAT, "CAST({a} AS NUMERIC)"),
+    ("jsonb", "text"): "CASE WHEN json_type({a}) = 'text' THEN json_quote({a} ->> '$') || '' "
+    f"WHEN json_type({{a}}) IN ('array', 'object') THEN {refused('the text of a JSON array or object')} ELSE {{a}} END",
     ("numeric", "float"): "CAST({a} AS REAL)",
     ("numeric", "integer"): "CAST(iif(abs({a}) < 4e15, round({a}), {a}) AS INTEGER)",
     ("text", "boolean"): _parsed("boolean", " *(t|true|y|yes|on|1|f|false|n|no|off|0) *", "{a} REGEXP '(?i)[ty1]|on'"),
@@ -118,6 +121,8 @@ class Assigned(models.Func):
     def as_sqlite(self, compiler: Any, connection: Any) -> Sql:
         source, field = self.source_expressions[0], stored_field(self.output_field)
         target = field_type(field)
+        if isinstance(source, models.Value) and target == "numeric" and type_of(source) in NUMBERS:
+            return "%s", [checked(field, source.value, connection)]
         value = converted(compiler, source, "" if target == "inet" else target)
         if value[0] == "%s":
             return "%s", [checked(field, json.loads(value[1][0]) if target == "array" else value[1][0], connection)]
@@ -133,7 +138,9 @@ def checked(field: Any, value: Any, connection: Any) -> Any:
     if target == "array" and value is not None:
         if not isinstance(value, list | tuple):
             refuse("an array that is not a list")
-        return array_text([checked(field.base_field, one, connection) for one in value])
+        length = _length(field.base_field, connection)  # Django casts the array, which truncates
+        elements = (one[:length] if isinstance(one, str) else one for one in value)
+        return array_text([checked(field.base_field, one, connection) for one in elements])
     if isinstance(value, float) and math.isnan(value):
         refuse("NaN")
     if isinstance(value, str) and "\0" in value:

@@ -17,7 +17,7 @@ from django.db.models.fields.tuple_lookups import TupleIn
 from django.db.models.sql import compiler as django_compiler
 
 from . import compiler, pg_aggregates, pg_arrays, pg_casts, pg_functions, pg_json, pg_lookups
-from .pg_types import check_field, declared_type, field_type, overrides, refuse, type_of
+from .pg_types import TIMESTAMPS, check_field, declared_type, field_type, overrides, refuse, type_of
 from .templates import Sql, fill
 
 Rule = Callable[[Any, Any], Sql | None]
@@ -66,7 +66,7 @@ _RULES: dict[type, Rule] = {
 _CONTRIB_RULES: dict[str, Rule] = {
     **dict.fromkeys(("ArrayContainedBy", "ArrayContains", "ArrayExact", "ArrayOverlap"), pg_arrays.lookup),
     "ArrayLenTransform": pg_arrays.length,
-    "OpClass": lambda compiler, node: compiler.compile(node.source_expressions[0]),
+    "OpClass": lambda compiler, node: fill("{a}", a=compiler.compile(node.source_expressions[0])),
     "RandomUUID": lambda *_: (pg_functions.RANDOM_UUID, ()),
 }
 
@@ -105,6 +105,22 @@ class SQLCompiler(compiler.SQLCompiler):
             result = fill("(CAST({a} AS NUMERIC))", a=result)  # a Decimal is sent as text
         return result[0], list(result[1])
 
+    def get_converters(self, selected: Any) -> Any:
+        """Django would round all decimals of a union as it does the column of the first part."""
+        if self.query.combinator:
+            selected = [
+                models.ExpressionWrapper(one, one.output_field) if declared_type(one) == "numeric" else one
+                for one in selected
+            ]
+        return super().get_converters(selected)
+
+    def _get_combinator_part_sql(self, part: Any) -> Any:
+        sql = super()._get_combinator_part_sql(part)
+        for (first, *_), (other, *_) in zip(self.select, part.select, strict=False):
+            if "date" in (types := {type_of(first), type_of(other)}) and types & {*TIMESTAMPS}:
+                refuse(f"{self.query.combinator}() of a date and a timestamp", "use Cast")
+        return sql
+
     def as_on_sqlite(self, node: Any) -> Sql:
         """The rules still apply to the node's children."""
         return super().compile(node)
@@ -132,6 +148,9 @@ class _CheckedField:
         if name.startswith("get_placeholder") and field_type(self._field) == "array":  # it has PostgreSQL's syntax
             raise AttributeError(name)
         return getattr(self._field, name)
+
+    def __str__(self) -> str:
+        return str(self._field)
 
     def get_db_prep_save(self, value: Any, connection: Any) -> Any:
         return pg_casts.checked(self._field, self._field.get_db_prep_save(value, connection), connection)

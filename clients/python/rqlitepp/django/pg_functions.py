@@ -19,6 +19,7 @@ _MICROSECONDS = dict.fromkeys(("date", *TIMESTAMPS), "unixepoch_us({a})") | {
     "time": "unixepoch_us('1970-01-01 ' || {a})",
     "": "{a}",
 }
+_INTERVAL_PARTS = {"day": "/ 86400", "hour": "/ 3600 % 24", "minute": "/ 60 % 60", "second": "% 60"}
 _FROM_MICROSECONDS = dict.fromkeys(TIMESTAMPS, TIMESTAMP) | {
     "date": "substr(datetime_us({a}), 1, 10)",
     "interval": "{a}",
@@ -123,11 +124,18 @@ def now(compiler: Any, _: Any) -> Sql:
 
 def extract(compiler: Any, node: Any) -> Sql | None:
     source, part = type_of(node.lhs), node.lookup_name.lower()
-    if part == "epoch" and (source not in TIMESTAMPS or node.get_tzname() == "UTC"):
-        return fill("({a} / 1e6)", a=_microseconds(compiler, node.lhs))
-    if part == "epoch" or source == "interval":
-        refuse(f"Extract of {part} from {source}")
-    return calendar(compiler, node)
+    calendar(compiler, node)
+    if part == "epoch":
+        value = _microseconds(compiler, node.lhs)
+        if source in TIMESTAMPS:
+            value = compiler.connection.ops.local_microseconds(compiler.operand(node.lhs), node.get_tzname())
+        return fill("({a} / 1e6)", a=value)
+    if source != "interval":
+        return None
+    # Any other interval can have 30 hours, or one day and six hours, and is stored alike for both.
+    if part not in _INTERVAL_PARTS or not isinstance(unwrapped(node.lhs), models.expressions.TemporalSubtraction):
+        refuse(f"Extract of {part} from this interval", "extract the epoch")
+    return fill(f"({{a}} / 1000000 {_INTERVAL_PARTS[part]})", a=compiler.operand(node.lhs))
 
 
 def calendar(_: Any, node: Any) -> Sql | None:

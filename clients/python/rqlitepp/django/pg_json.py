@@ -5,6 +5,7 @@ Equal documents can be spelled differently, so a comparison with a constant test
 
 import json
 import re
+from collections.abc import Hashable
 from typing import Any
 
 from django.core.exceptions import EmptyResultSet
@@ -95,13 +96,16 @@ def lookup(compiler: Any, node: Any) -> Sql:
     name, left, right = node.lookup_name, node.lhs, node.rhs
     document = _document(compiler, left)
     if name == "isnull":
-        return fill("{a} IS NULL" if right else "{a} IS NOT NULL", a=document)
+        result: Sql = models.lookups.IsNull.as_sql(node, compiler, compiler.connection)
+        return result
     if isinstance(right, models.Value) and type_of(right) == "jsonb":
         right = right.value
     if hasattr(right, "as_sql"):
         if name not in _OPERATORS:
             refuse(f"the JSON lookup {name} with an expression")
         return _compare(document, _OPERATORS[name], compiler.operand(coerced(right, "jsonb")))
+    if name == "in" and all(isinstance(one, Hashable) for one in right):
+        right = list(dict.fromkeys(right))  # as Django does, for which True is a duplicate of 1
     value = json.loads(json.dumps(right, cls=getattr(left.output_field, "encoder", None)))
     if name == "exact" and isinstance(value, str) and isinstance(left, KeyTransform):
         return fill("{a} = json_quote({b})", a=key(compiler, left), b=("%s", [value]))

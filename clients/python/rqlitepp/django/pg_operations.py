@@ -1,6 +1,7 @@
 """The clauses and result types that differ with compatibility=postgresql."""
 
 import json
+from collections.abc import Callable
 from datetime import datetime
 from decimal import Decimal
 from typing import Any
@@ -10,8 +11,9 @@ from django.db.models.expressions import Col
 
 from .operations import DatabaseOperations
 from .pg_types import FIELDS, Compiled, declared_type, refuse, scale_of, type_of
+from .templates import Sql
 
-_PARSERS = {"array": json.loads, "timestamp": datetime.fromisoformat}
+_PARSERS: dict[str, Callable[[str], Any]] = {"array": json.loads, "timestamp": datetime.fromisoformat}
 
 
 class PostgreSQLOperations(DatabaseOperations):
@@ -19,6 +21,11 @@ class PostgreSQLOperations(DatabaseOperations):
 
     def integer_field_range(self, internal_type: str) -> Any:
         return self.integer_field_ranges[internal_type]
+
+    def local_microseconds(self, value: Sql, tzname: str | None) -> Sql:
+        if not tzname and self.connection.timezone_name != "UTC":
+            refuse("the epoch of a local time", "set USE_TZ")
+        return self._local("unixepoch_us({t}) + 1000000 * (unixepoch({local}) - unixepoch({t}))", value, tzname)
 
     def distinct_sql(self, fields: list[str], params: Any) -> Any:
         if fields:
@@ -46,5 +53,10 @@ class PostgreSQLOperations(DatabaseOperations):
             return super().get_db_converters(typed) + FIELDS[actual].get_db_converters(self.connection)
         converters = super().get_db_converters(expression)
         if declared == "numeric" and (scale := scale_of(expression)) is not None:
-            converters.append(lambda value, *_: None if value is None else Decimal(f"{value:.{scale}f}"))
+            converters.append(lambda value, *_: None if value is None else _padded(value, scale))
         return converters
+
+
+def _padded(value: Decimal, scale: int) -> Decimal:
+    padded = Decimal(f"{value:.{scale}f}")
+    return padded if padded == value else value

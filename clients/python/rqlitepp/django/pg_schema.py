@@ -39,6 +39,13 @@ class PostgreSQLSchemaEditor(DatabaseSchemaEditor):
             sql = "text" + sql.removeprefix(field.db_type(self.connection))
         return sql, parameters
 
+    def add_field(self, model: Any, field: Any) -> None:
+        """Django takes every Value for a literal, but ADD COLUMN does not accept one with a cast."""
+        if field.has_db_default() and self.db_default_sql(field)[0].startswith("("):
+            self._remake_table(model, create_field=field)
+        else:
+            super().add_field(model, field)
+
     def add_index(self, model: Any, index: Any, concurrently: bool = False) -> None:
         super().add_index(model, index)
 
