@@ -170,6 +170,12 @@ def test_invalid_values_are_errors():
             assert message in outcome(engine, build(code)).args[0], (code, engine)
 
 
+def test_a_long_string_is_a_data_error():
+    short = sa.table("things", sa.column("text1", sa.String(2)))
+    assert isinstance(outcome(ours, short.insert().values(text1="abc")), sa.exc.DataError)
+    assert outcome(ours, short.insert().values(text1="žž  ").returning(short.c.text1)) == [("žž",)]
+
+
 def test_refusals_name_the_construct():
     for code, name in {
         "select(c.id).distinct(c.int1)": "DISTINCT ON",

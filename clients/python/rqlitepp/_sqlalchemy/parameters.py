@@ -51,6 +51,10 @@ class ParameterCompiler(LockingCompiler):
             value = values.fit(stored, encode(value))
             if limit and isinstance(value, int) and not -limit <= value < limit:
                 raise DataError("integer out of range")
+            if isinstance(value, str) and (length := getattr(stored, "length", None)):
+                if value[length:].strip(" "):
+                    raise DataError(f"value too long for type character varying({length})")
+                return value[:length]
             return value
 
         return fit
