@@ -340,6 +340,8 @@ def test_dumps_and_tables_that_do_not_fit_are_refused():
     ):
         check_refused(table, pg_dump("small", option), message)
     inserts = pg_dump("small", "--inserts")
+    check_refused(table, inserts.replace(b"INSERT", b"pg_dump: a warning\nINSERT"), "other text precedes")
+    check_refused(table, inserts.replace(b"'x'", b"'\n'").replace(b"\n", b" \n"), "spaces were added")
     check_refused(table, inserts.replace(b"'x'", b"upper('x')"), "pg_dump does not write the value")
     check_refused(table, inserts.replace(b"VALUES", b"SELECT"), "this INSERT INTO statement is not supported")
     check_refused(table, pg_dump("small", "--inserts", "--data-only"), "does not name the columns")

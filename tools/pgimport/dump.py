@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 PG_DUMP = "create the dump with: pg_dump --encoding=UTF8 --load-via-partition-root DATABASE"
+SPACES_ADDED = f"spaces were added to the ends of lines, which may have changed values; {PG_DUMP}"
 NULL = "\\N"
 ESCAPES = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", "\\": "\\"}
 BLOCK_CHARACTERS = 200_000  # so that the values of a block stay in the processor's cache
@@ -72,9 +73,13 @@ class Dump:
                 complete = complete or line.rstrip() == "-- PostgreSQL database dump complete"
                 continue
             complete = complete and line.rstrip() == "RESET ALL;"  # which Supabase's CLI appends
+            if pending and not quote and line.startswith("INSERT INTO"):
+                raise Refusal(f"other text precedes this INSERT statement; {PG_DUMP}")
             pending.append(line)
             quote = self._open_quote(line, quote)
             if not quote and line.rstrip().endswith(";"):
+                if len(pending) > 1 and line[-1] != ";" and pending[0].startswith("INSERT INTO"):
+                    raise Refusal(SPACES_ADDED)
                 yield "\n".join(pending).rstrip()
                 pending = []
         if not complete:
@@ -102,7 +107,7 @@ class Dump:
             if line == "\\.":
                 break
             if line.rstrip() == "\\.":
-                raise Refusal(f"spaces were added to the ends of lines, which may have changed values; {PG_DUMP}")
+                raise Refusal(SPACES_ADDED)
             lines.append(line)
             size += len(line) + 1
             if size > BLOCK_CHARACTERS:

@@ -101,7 +101,7 @@ class Import:
             self._copy(names_in(match[1]), names_in(match[2]), self.dump.blocks(), spool)
         elif statement.startswith("SELECT pg_catalog.lo_"):
             raise Refusal("large objects are not supported; copy them into a bytea column and use pg_dump --no-blobs")
-        elif match := re.match("COPY|INSERT INTO", statement):
+        elif match := re.match(r"COPY|INSERT\s+INTO", statement):
             raise Refusal(f"this {match[0]} statement is not supported; {PG_DUMP}")
         else:
             self.catalog.read(statement)

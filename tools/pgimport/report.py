@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from .catalog import Catalog, Table
 from .columns import Options
-from .stacks import JSON, PLAIN, STACKS, TEMPORAL
+from .stacks import DJANGO, JSON, PLAIN, STACKS, TEMPORAL
 from .values import FLOATS, INTEGERS
 
 DEPENDS_ON_STACK = (*TEMPORAL, *JSON, "uuid", "interval", "array", "real")
@@ -21,6 +21,13 @@ CAUTIONS = {
     "citext": "only COLLATE NOCASE ignores case, and only that of ASCII letters",
     "enum": "sorts alphabetically, not in the order of the enum",
     "array": "is a JSON array; use json_each() instead of array operators",
+}
+# For Django and SQLAlchemy with compatibility=postgresql.
+DIALECT_CAUTIONS = {
+    "timestamptz": "",
+    "interval": "",
+    "enum": "sorts alphabetically in raw SQL, not in the order of the enum",
+    "array": "is a JSON array, and most array operators cause an error",
 }
 
 
@@ -47,7 +54,11 @@ class Report:
         self.changes: Counter[tuple[str, str]] = Counter()  # by column and kind of change
         self._notes: dict[tuple[Danger, str], set[str]] = defaultdict(set)  # the subjects of each note
         self._at_risk: list[str] = []
-        scope = "in raw SQL" if options.means_postgresql and self.stack.settings else "in all tables"
+        has_dialect = options.means_postgresql and bool(self.stack.settings)
+        self._cautions = CAUTIONS | self.stack.cautions | (DIALECT_CAUTIONS if has_dialect else {})
+        if self.stack is DJANGO:  # which does not know that a column is an enum
+            self._cautions["enum"] = CAUTIONS["enum"]
+        scope = "in raw SQL" if has_dialect else "in all tables"
         self.remark(Danger.RESULTS, "in all tables, text sorts by bytes")
         self.remark(Danger.RESULTS, f"{scope}, NULL sorts first, and LIKE ignores the case of ASCII letters")
 
@@ -61,7 +72,7 @@ class Report:
     def describe_columns(self, table: Table, is_new: bool) -> None:
         for name, column in table.columns.items():
             kind = column.type.kind
-            if caution := self.stack.cautions.get(kind, CAUTIONS.get(kind, OPAQUE)):
+            if caution := self._cautions.get(kind, OPAQUE):
                 self.add(Danger.RESULTS, table, name, caution)
             if column.type.length and not (is_new and self.options.follows_sqlalchemy_dialect):
                 self.add(Danger.WRITES, table, name, "the type does not limit the length")
