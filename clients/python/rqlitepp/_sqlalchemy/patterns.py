@@ -43,7 +43,8 @@ def _as_re2(pattern: str, flags: str) -> str:
     def convert(match: re.Match[str]) -> str:
         token = match[0]
         if token[0] == "[":  # without the group, RE2 simplifies a|[Aa] to a
-            return "(" + re.sub(r"\\.", lambda inner: escaped(inner[0]), token) + ")"
+            members = re.sub(r"\\.", lambda inner: escaped(inner[0]), token)
+            return f"({members})"
         if token.lower() in _CLASSES:
             return f"[{'^' if token.isupper() else ''}{_CLASSES[token.lower()]}]"
         return escaped(token)
