@@ -98,7 +98,7 @@ GRAMMAR = {
         Q(json__«a|b»«=None|__isnull=True|__gt=1|__lte='b'|=F('json__b')»); Q(json«|__a»__has_key=<=key>);
         Q(array__«exact|contains|contained_by|overlap»=«<=array>|<=array>|F('array')»); Q(array__len=<=int>);
         Q(json__«has_keys|has_any_keys»=[<=key>, <=key>]); Q(json__b__«iexact|startswith»=<=text>)""",
-    "order": "<T>.«asc|desc»(«||nulls_first=True|nulls_last=True»); '«|-»«T|T|parent__id|json__b»'",
+    "order": "<T>.«asc|desc»(«||nulls_first=True|nulls_last=True»); '«|-»«T|T|parent__int|json__b»'",
     "total": """«Sum|Avg|StdDev|Variance»(«<int>|<dec>|<real>»«|, filter=<test>»); Sum(<span>); Count(<T>);
         «Min|Max»(«<int>|<dec>|<text>|<stamp>|<span>»); «BoolAnd|BoolOr»(<bool>)""",
     "list": """ArrayAgg(«<int>|<text>|<bool>», order_by=[<order>, 'id']«|, filter=<test>|, default=[]»);

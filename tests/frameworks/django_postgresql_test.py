@@ -30,6 +30,21 @@ from django.test import override_settings
 from django_grammar import FIELDS, field, generate, random_rows, run
 from django_reference import BOTH, ROUNDS, SEED, databases, is_refusal, migrate, outcome, rolled_back, same
 
+EXAMPLES = {  # which a short run seldom generates
+    "query": [
+        "rows.order_by('children__id', 'id').values_list('id')",
+        "rows.values_list(Cast('real', IntegerField()), Cast('dec', IntegerField()), Cast('json__b', TextField()))",
+        "rows.values_list(Window(Sum(100 / F('int'), filter=Q(int__gt=0))))",
+        "rows.order_by().values('dec').union(rows.order_by().values(x=V(Decimal('2.675')))).order_by('dec')",
+    ],
+    "write": ["rows.update(array=['long'], dec=F('dec') / 2)"],
+    "migration": [
+        "AddConstraint('m', UniqueConstraint(fields=['parent'], name='c', nulls_distinct=False))",
+        "AddConstraint('m', UniqueConstraint(fields=['bool'], name='c', include=['id']))",
+        "AddField('m', 'x', field('bool', db_default=V('false')))",
+    ],
+}
+
 
 def table(name, *more, kinds=FIELDS, **options):
     parent = models.ForeignKey(f"app.{name}", models.SET_NULL, null=True, db_constraint=False, related_name="children")
@@ -74,6 +89,8 @@ def verdict(code, action):
 
 def judge(symbol, count, action, floor):
     codes = [generate(random.Random(f"{SEED} {symbol} {number}"), symbol) for number in range(count * ROUNDS)]
+    for code in EXAMPLES[symbol]:
+        assert verdict(code, action(code)) == "same", code
     verdicts = collections.Counter(verdict(code, action(code)) for code in codes)
     print(f"seed {SEED}:", dict(verdicts))
     assert not verdicts[None] and verdicts["unneeded operand"] <= 1 + len(codes) // 2000
@@ -215,6 +232,21 @@ def test_validation_agrees_with_the_constraint():
         models.CheckConstraint(condition=condition, name="c").validate(Row, Row(text="Ü"))
 
 
+def test_rounding_keeps_an_exact_decimal():
+    state = migrate(
+        "default",
+        ProjectState(),
+        table("exact", ("x", models.DecimalField(max_digits=30, decimal_places=18)), kinds=[]),
+    )
+    rows = state.apps.get_model("app.exact").objects
+    rows.create(x="1.5")
+    rows.update(x=models.F("x") + 1)
+    assert rows.filter(x="2.5").exists()
+    assert run("rows.values_list(Round(F('id') + 2**53)).get()", rows=rows) == (2**53 + 1,)
+    to_text = migrations.AlterField("exact", "x", models.TextField())  # it would lose the trailing zeros
+    assert is_refusal(outcome(lambda alias: migrate(alias, state, to_text), "default"))
+
+
 def test_only_conflicts_are_ignored():
     model = create("conflicts", BOTH, ("count", models.PositiveIntegerField(unique=True)))
     for alias in BOTH:
@@ -233,6 +265,7 @@ def test_refusals_name_the_construct():
         "DISTINCT ON": "rows.distinct('int')",
         "union() of a date": "rows.values('date').union(rows.values('stamp'))",
         "IndexTransform": "rows.filter(array__0='a')",
+        "ExtractWeekDay": "rows.values_list(ExtractWeekDay('date') * 2)",
         "Unaccent": "rows.filter(text__unaccent='a')",
         "Search": "rows.filter(text__search='a')",
         "Trigram": "rows.filter(text__trigram_similar='a')",

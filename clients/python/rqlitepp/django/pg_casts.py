@@ -26,7 +26,8 @@ from .templates import Sql, fill
 
 _DIGITS = 15  # of a decimal that Django reads from SQLite
 _EXACT = decimal.Context(prec=decimal.MAX_PREC, rounding=decimal.ROUND_HALF_UP)
-NUDGED = "{a} * 1.0000000000000002"  # the float that stands for 2.675 is slightly smaller, but must be rounded up
+# The float that stands for 2.675 is slightly smaller, but must be rounded up. An exact value stays as it is.
+HALF_UP = "iif({a} + 0.0 = round({a}, {b}), {a}, round({a} * 1.0000000000000002, {b}))"
 # Adding 1.5 * 2^52 leaves no bits for a fraction.
 HALF_TO_EVEN = "CAST(iif(abs({a}) < 2e15, {a} + 6755399441055744.0 - 6755399441055744.0, round({a})) AS INTEGER)"
 TIMESTAMP = "replace(datetime_us({a}), '.000000', '')"
@@ -193,7 +194,7 @@ def _limits(field: Any, connection: Any) -> str:
         valid = _range(field, connection)
         return f"iif({{a}} NOT BETWEEN {valid[0]} AND {valid[-1]}, raise_error('integer out of range'), {{a}})"
     if field_type(field) == "numeric" and (places := field.decimal_places) is not None:
-        value = f"round({NUDGED}, {places})"
+        value = HALF_UP.replace("{b}", str(places))
         return f"iif(abs({value}) >= 1e{field.max_digits - places}, raise_error('numeric field overflow'), {value})"
     return "{a}"
 

@@ -7,7 +7,7 @@ from django.db import models
 from django.db.models import functions
 
 from .._time_zones import offset_template
-from .pg_casts import HALF_TO_EVEN, NUDGED, TIMESTAMP, coerced, converted
+from .pg_casts import HALF_TO_EVEN, HALF_UP, TIMESTAMP, coerced, converted
 from .pg_types import NUMBERS, TIMESTAMPS, declared_type, function_name, refuse, scale_of, type_of, unwrapped
 from .templates import Sql, fill, joined
 
@@ -48,7 +48,7 @@ _TEMPLATES = {  # by name and number of arguments
     ("POWER", 2): _partial("power", "{a}", "{b}"),
     ("REPLACE", 3): "CASE WHEN {c} IS NOT NULL THEN replace({a}, {b}, {c}) END",
     ("RIGHT", 2): "substr({a}, 1 + iif({b} < 0, -{b}, max(length({a}) - {b}, 0)))",
-    ("ROUND", 2): f"iif({{b}} < 0, round({{a}} / power(10, -{{b}})) * power(10, -{{b}}), round({NUDGED}, {{b}}))",
+    ("ROUND", 2): f"iif({{b}} < 0, round({{a}} / power(10, -{{b}})) * power(10, -{{b}}), {HALF_UP})",
     ("STRPOS", 2): "instr({a}, {b})",
     ("SUBSTRING", 2): "substr({a}, max({b}, 1))",
     ("SUBSTRING", 3): "iif({c} < 0 AND {a} || {b} IS NOT NULL, raise_error('negative substring length not allowed'), "
@@ -149,6 +149,10 @@ def calendar(_: Any, node: Any) -> Sql | None:
 
 def operator(compiler: Any, node: Any) -> Sql | None:
     symbol, result, types = node.connector.replace("%%", "%"), type_of(node), {type_of(node.lhs), type_of(node.rhs)}
+    bound = {"+": [], "-": [node.rhs]}.get(symbol, [node.lhs, node.rhs])
+    if any(getattr(unwrapped(one), "lookup_name", "") == "week_day" for one in bound):
+        # For PostgreSQL, Django writes EXTRACT(DOW ...) + 1 without parentheses, so the operator applies to a part.
+        refuse(f"ExtractWeekDay as an operand of {symbol}", "cast it to an IntegerField first")
     if symbol in ("+", "-") and result in _FROM_MICROSECONDS and types <= _MICROSECONDS.keys():
         total = fill(f"{{a}} {symbol} {{b}}", a=_microseconds(compiler, node.lhs), b=_microseconds(compiler, node.rhs))
         return fill(_FROM_MICROSECONDS[result], a=total)
