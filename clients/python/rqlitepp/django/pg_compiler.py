@@ -27,7 +27,7 @@ def _value(compiler: Any, node: Any) -> Sql | None:
     if isinstance(node.value, float) and math.isnan(node.value):
         refuse("NaN")
     if declared_type(node) == "numeric" and type_of(node) == "integer":  # Django 6 would make it a float
-        return "%s", [str(node.value)]
+        return "(CAST(%s AS NUMERIC))", [str(node.value)]
     if declared_type(node) == "array":
         check_field(node.output_field)
         values = node.output_field.get_db_prep_value(node.value, compiler.connection)
