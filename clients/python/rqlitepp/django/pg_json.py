@@ -125,10 +125,18 @@ def _tests(compiler: Any, name: str, document: Sql, value: Any) -> list[Sql]:
         return [_matches(document, one, exactly=True) for one in values]
     if name == "contains":
         forms = [value] if isinstance(value, dict | list) else [value, [value]]
+        if not compiler.allows_subqueries and any(map(_searches_an_array, forms)):
+            refuse("contains for an element of a JSON array in a constraint or an index")
         return [_matches(document, form, exactly=False) for form in forms]
     if name not in ("has_key", "has_keys", "has_any_keys"):
         refuse(f"the JSON lookup {name}")
     return [_has_key(compiler, document, str(one)) for one in ([value] if name == "has_key" else value)]
+
+
+def _searches_an_array(value: Any) -> bool:
+    if isinstance(value, dict):
+        return any(map(_searches_an_array, value.values()))
+    return isinstance(value, list) and bool(value)
 
 
 def _has_key(compiler: Any, document: Sql, name: str) -> Sql:

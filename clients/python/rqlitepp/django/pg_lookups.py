@@ -131,6 +131,8 @@ def _long_list(compiler: Any, node: Any) -> Sql | None:
 def order(compiler: Any, node: Any) -> Any:
     node, source = node.copy(), node.expression
     source = source.source if isinstance(source, expressions.Ref) else source
+    if source is node.expression and isinstance(source, models.Value) and type_of(source) == "integer":
+        refuse("ordering by a constant integer", "PostgreSQL takes it for the position of a column, so name the field")
     if not compiler.allows_subqueries:  # in an index, which has no such clause and serves both orders
         node.nulls_first = node.nulls_last = None
         return compiler.as_on_sqlite(node)
