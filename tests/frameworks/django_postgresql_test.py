@@ -276,7 +276,7 @@ def test_refusals_name_the_construct():
         r"\b": r"rows.filter(text__regex=r'\ba')",
         "REGEXP_REPLACE": "rows.values_list(Func('text', V('a'), V('b'), function='regexp_replace'))",
         "RANDOM": "rows.values_list(Func(function='random', output_field=FloatField()))",
-        "constant integer": "rows.order_by(V(1))",
+        "constant integer": "rows.order_by(V(1).asc())",
         "in a constraint": "AddConstraint('r', CheckConstraint(condition=Q(json__contains={'a': [1]}), name='x'))",
         "NaN": "rows.update(real=float('nan'))",
         "15 significant": "AddField('r', 'x', DecimalField(max_digits=20, decimal_places=0, default=10**17 + 1))",
