@@ -360,6 +360,27 @@ def finish_transactions_while_stopping(node, prefix):
         assert node.process.wait(30) == 0
 
 
+def test_a_stopping_node_ends_the_connection_with_the_response_to_a_request_that_has_waited():
+    def is_refused():
+        try:
+            probe.connect()
+        except ConnectionError:
+            return True
+        return probe.close()
+
+    with Cluster(3, ["-tx-turn-timeout", "1h"]) as cluster:
+        leader, node = with_table(cluster), cluster.followers()[0]
+        holder = session(leader, None, "BEGIN", "INSERT INTO t(v) VALUES('first')")["session"]
+        client, probe = (http.client.HTTPConnection(node.host, node.http, timeout=60) for _ in range(2))
+        client.request("POST", "/db/execute", '["INSERT INTO t(v) VALUES(2)"]', {"Content-Type": "application/json"})
+        wait_for(lambda: "write_lock" in leader.request("GET", "/activity")[1], "the write to wait")
+        node.process.terminate()
+        wait_for(is_refused, "the port to close", pause=0.01)
+        session(leader, holder, "COMMIT")
+        assert client.getresponse().getheader("Connection") == "close"
+        assert node.process.wait(30) == 0
+
+
 def test_a_stopping_node_outwaits_a_stalled_leader():
     with Cluster(3, ["-tx-drain-timeout", "1m", *raft_timeouts(8)]) as cluster:
         leader, node = with_table(cluster), cluster.followers()[0]

@@ -192,6 +192,12 @@ void Http1Connection::add_answers() {
       exchange->keep_alive = false;
       reader_.finish();
     }
+    // A stopping server is about to close the connection, and the client's next request could cross that.
+    if (!owner_.server.accepts() && exchanges_.empty() && !reader_.in_request() && !reader_.has_bytes()) {
+      exchange->keep_alive = false;
+      on_disconnect_ = nullptr;  // the client continues its transaction through another node
+      reader_.finish();
+    }
     written_for_ = exchange->service;
     writer_.add(*exchange, std::move(answer));
   }
