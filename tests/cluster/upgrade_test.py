@@ -246,6 +246,16 @@ def test_a_directory_of_feature_version_17():
             assert node.rows("SELECT job FROM child") == [[1]]
 
 
+def test_a_directory_of_feature_version_18():
+    """In its log, a write fails because there is no unicode_lower()."""
+    for power_cut in (False, True):
+        with Cluster(1) as c:
+            node = open_old(c, "45b4154", power_cut)
+            wait_for(lambda: proof(c)["apply_rules"] > 18, "the current feature version")
+            node.execute("INSERT INTO t VALUES(unicode_lower('NEW'))")
+            assert node.rows("SELECT v FROM t") == [[2 << 20], ["last"], ["new"]]
+
+
 def test_a_directory_of_feature_version_12():
     """In its log, the idempotency record of a transaction still has no rowid."""
     for power_cut in (False, True):
