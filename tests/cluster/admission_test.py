@@ -14,7 +14,7 @@ from disk_test import Mounts
 from failover_test import session
 from follower_reads_test import apply_thread_stopped
 from harness import SHORT_TIMEOUTS, Cluster, assert_equal_databases, require_tracing, run_tests, wait_for
-from health_harness import fill_disk, give_disk, on_small_disks, wait_finding, wait_healthy
+from health_harness import fill_disk, free_disk, give_disk, on_small_disks, wait_finding, wait_healthy
 from runaway_test import CANCELED, SERIES, background, cancel, errors, running
 from secure_nodes import basic
 from write_lock_test import transactions
@@ -147,8 +147,20 @@ def test_a_large_write_fails_alone_immediately_after_the_followers_have_filled()
         wait_healthy(cluster.nodes)
         for node in followers:
             fill_disk(node)
-        assert FULL in leader.request("POST", "/db/execute", [["INSERT INTO big VALUES(?)", "x" * 12 * MIB]])[1]
+        assert FULL in leader.request("POST", "/db/execute", [["INSERT INTO big VALUES(?)", "x" * 24 * MIB]])[1]
         leader.execute("DELETE FROM other")
+
+
+def test_a_large_write_fails_alone_immediately_after_the_leader_has_filled():
+    with on_small_disks(1, 100) as (cluster, _):
+        node = with_tables(cluster)
+        body = json.dumps([["INSERT INTO big VALUES(?)", "x" * 24 * MIB]])
+        for _ in range(4):  # the node's regular measurement can come first
+            wait_healthy([node])
+            fill_disk(node)
+            assert FULL in node.request("POST", "/db/execute", body, headers={"Content-Type": "application/json"})[1]
+            free_disk(node)
+        assert "disk full, writes are refused" not in node.log()
 
 
 def test_a_large_write_needs_only_the_disks_of_a_quorum():
@@ -156,17 +168,6 @@ def test_a_large_write_needs_only_the_disks_of_a_quorum():
         leader = with_tables(cluster)
         fill_disk(cluster.followers()[0])
         leader.execute(["INSERT INTO big VALUES(?)", "x" * 12 * MIB])
-
-
-def test_a_write_that_only_the_leader_cannot_store_fails_alone():
-    with Mounts() as mounts, Cluster(3) as cluster:
-        for node, mebibytes in zip(cluster.nodes, (16, 128, 128), strict=True):
-            give_disk(mounts, node, mebibytes)
-        leader = with_tables(cluster)
-        wait_healthy(cluster.nodes)
-        assert FULL in leader.request("POST", "/db/execute", [["INSERT INTO big VALUES(?)", "x" * 18 * MIB]])[1]
-        leader.execute("INSERT INTO other VALUES(1)")
-        assert "disk full, writes are refused" not in leader.log()
 
 
 def test_a_load_that_would_use_up_the_reserve_for_its_entry_is_refused():

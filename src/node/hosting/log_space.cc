@@ -1,6 +1,7 @@
 #include "hosting/log_space.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -42,6 +43,16 @@ std::optional<std::int64_t> log_space_in(const Result<std::string>& status) {
   return store::log_space(node.disk().room(), node.disk().reserve());
 }
 
+// DiskBudget::measure() could wait for a sync, so this subtracts what has been taken since the last measurement.
+std::int64_t own_log_space(const Process& process) {
+  const io::DiskBudget::State last = process.disk_budget.last();
+  std::error_code error;
+  const std::uintmax_t available = std::filesystem::space(process.options.data_dir, error).available;
+  const bool has_shrunk = !error && std::cmp_less(available, last.free);
+  const std::int64_t taken = has_shrunk ? last.free - static_cast<std::int64_t>(available) : 0;
+  return store::log_space(last.room - taken, last.reserve);
+}
+
 }  // namespace
 
 void measure_log_space(const Process& process, const replica::View& view, RaftId self, std::int64_t wanted,
@@ -50,8 +61,7 @@ void measure_log_space(const Process& process, const replica::View& view, RaftId
   for (const RaftId voter : view.conf.voters)
     if (const replica::Member* const member = view.record.members.find(voter); member != nullptr && voter != self)
       followers.push_back(member);
-  const io::DiskBudget::State disk = process.disk_budget.last();
-  const std::int64_t own = store::log_space(disk.room, disk.reserve);
+  const std::int64_t own = own_log_space(process);
   if (followers.empty()) return done(own);
   const auto poll = std::make_shared<SpacePoll>();
   poll->own = own;
