@@ -35,6 +35,7 @@ def test_the_wheel_has_the_version_of_the_driver():
 
 
 def test_every_import_exists():
+    importlib.import_module("rqlitepp.django.base")  # as Django does, whose SQLite backend has a circular import
     for path in INSTALLED.rglob("*.py"):
         package = ".".join(path.parent.relative_to(INSTALLED.parent).parts)
         assert not (missing := missing_imports(path.read_text(), package)), (path, missing)
