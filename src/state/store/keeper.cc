@@ -18,6 +18,14 @@ std::int64_t ms_since(SteadyTime begun, SteadyTime now) {
   return std::chrono::duration_cast<milliseconds>(now - begun).count();
 }
 
+// On a full disk, a large last segment can be removed only after a small one has followed it. Another program may take
+// what is claimed, so half of the reserve is kept.
+void claim_small_segment(DiskShare& disk, std::uint64_t log_bytes, std::uint64_t log_limit) {
+  constexpr std::uint64_t kSegmentBytes = 1U << 20;
+  const executor::Room room = disk.last_room();
+  if (log_bytes / 4 > std::max(log_limit, kSegmentBytes) && room.here > -room.reserve / 2) disk.claim(kSegmentBytes);
+}
+
 }  // namespace
 
 Keeper::Keeper(KeeperOptions options, io::Disk& disk, Clock& clock, Rng& rng, Metrics& metrics,
@@ -100,6 +108,7 @@ void Keeper::work(std::vector<Request> requests) {
       log::warn("store", "snapshot failed: " + taken.error().text());
   }
   if (replica_.spare_wanted()) {
+    if (options_.disk_share != nullptr) claim_small_segment(*options_.disk_share, replica_.log_bytes(), log_limit_);
     if (const Result<> made = replica_.prepare_spare(); !made)
       log::warn("store", "cannot preallocate the next Raft log segment: " + made.error().text());
   }
