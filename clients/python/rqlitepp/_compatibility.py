@@ -32,6 +32,7 @@ def like_as_glob(pattern: str, escape: str = "\\") -> str:
     def convert(match: re.Match[str]) -> str:
         if match[0] == escape:
             raise DataError("LIKE pattern must not end with escape character")
-        return _GLOB_WILDCARDS.get(match[0]) or _GLOB_LITERALS.get(match[0][-1], match[0][-1])
+        literal = _GLOB_LITERALS.get(match[0][-1], match[0][-1])
+        return _GLOB_WILDCARDS.get(match[0], literal)
 
     return re.sub(re.escape(escape) + ".|.", convert, pattern, flags=re.DOTALL)
