@@ -178,8 +178,9 @@ def test_every_front_end_is_counted_exactly_once():
     writes = [post("/db/execute" + query) for query in ("", "?queue&wait", "?db_timeout=10s")] + [retried]
     leader, (follower, watching) = shared_cluster().leader(), shared_cluster().followers()
     sent = []
-    for node in (leader, follower):
-        for prefix, ways in (("SELECT", both + reads), ('INSERT INTO "orders"("id") SELECT', both + writes)):
+    # The follower reads first. Just after a write it can be ahead of the leader, and the read then runs on both.
+    for prefix, ways in (("SELECT", both + reads), ('INSERT INTO "orders"("id") SELECT', both + writes)):
+        for node in (follower, leader):
             for send in ways:
                 sent.append(f"{prefix} ? AS way{len(sent)}")
                 send(node, sent[-1].replace("?", '"secret"'))
