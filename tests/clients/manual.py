@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 TOP = Path(__file__).resolve().parents[2]
-PAGES = ("docs/concurrent-transactions.md", "examples/retry/README.md")
+PAGES = ("docs/reference/concurrent-transactions.md", "examples/retry/README.md")
 
 
 def example(heading: str) -> str:

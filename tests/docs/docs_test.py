@@ -51,7 +51,8 @@ def can_run(what, program):
 
 
 def pages():
-    patterns = ("README.md", "docs/*.md", "docs/reference/backups.md", "examples/clients/README.md")
+    reference = ("docs/reference/backups.md", "docs/reference/*transactions.md")
+    patterns = ("README.md", "docs/*.md", *reference, "examples/clients/README.md")
     return [page for pattern in patterns for page in sorted(glob.glob(os.path.join(TOP, pattern)))]
 
 

@@ -13,7 +13,7 @@ SEARCH_TERMS = {
     "docs/api.md": ["CORS"],
     "docs/backup.md": ["retention"],
     "docs/cdc.md": ["change data capture", "webhook", "at-least-once"],
-    "docs/concurrent-transactions.md": ["BEGIN CONCURRENT", "optimistic", "conflict", "SQLITE_BUSY_SNAPSHOT"],
+    "docs/reference/concurrent-transactions.md": ["BEGIN CONCURRENT", "optimistic", "conflict", "SQLITE_BUSY_SNAPSHOT"],
     "docs/databases.md": ["multiple databases", "tenant", "quota", "placement", "sharding", "namespace"],
     "docs/guarantees.md": ["consistency", "isolation", "atomic"],
     "docs/load-balancing.md": ["load balancer", "health check"],
