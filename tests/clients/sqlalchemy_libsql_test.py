@@ -41,7 +41,8 @@ def nested_transactions(address):
     Base.metadata.create_all(e)
     with Session(e) as session:  # the driver sends no BEGIN before a SAVEPOINT, and closes its stream after it
         raises(Exception, lambda: session.begin_nested().session.connection(), "send BEGIN first")
-    event.listen(e, "begin", lambda connection: connection.exec_driver_sql("BEGIN"))  # as in docs/libsql.md
+    # As in docs/reference/libsql-frameworks.md.
+    event.listen(e, "begin", lambda connection: connection.exec_driver_sql("BEGIN"))
     with Session(e) as session, session.begin():
         with session.begin_nested():
             session.add(Author(name="first"))
