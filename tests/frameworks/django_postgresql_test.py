@@ -167,6 +167,44 @@ def test_older_and_imported_rows_are_found():
     assert list(model.objects.values_list("json__é").distinct()) == [("ü",)]
 
 
+def test_timestamps_match_in_each_stored_spelling():
+    model = create("spellings", BOTH, kinds=["stamp"])
+    texts = [f"2024-05-01 12:00:00{end}" for end in ("", ".000", ".000000", ".000001", ".120", ".120000", ".120001")]
+    for alias, text in itertools.product(BOTH, texts):
+        model.objects.using(alias).create(stamp=models.expressions.RawSQL("%s", [text]))
+    for stamp in set(model.objects.values_list("stamp", flat=True)):
+        many = [stamp + datetime.timedelta(days) for days in range(201)]
+        tests = dict.fromkeys(("exact", "gt", "gte", "lt", "lte"), stamp) | {"in": many, "range": [stamp, stamp]}
+        for name, value in tests.items():
+            rows = model.objects.filter(**{f"stamp__{name}": value}).order_by("id").values("id")
+            assert same(*(list(rows.using(alias)) for alias in BOTH)), (name, stamp)
+
+
+def test_regular_expressions():
+    model = create("patterns", BOTH, kinds=["text"])
+    for alias in BOTH:
+        model.objects.using(alias).bulk_create(model(text=text) for text in [None, *"aAü1٣²_ \v\x1c\xa0\u2003\u212a:"])
+    patterns = r"a|[Aa] a|(?:A|a) s|[Kk] \w \W \s \S [\S] [^\s\S] [\D] [[:digit:]_] [:a:] \x41 (?i)Ü [(?:] ^[\w-]{1,9}$"
+    for pattern in patterns.split():
+        rows = model.objects.order_by("id").values_list(models.Q(text__regex=pattern))
+        assert same(*(list(rows.using(alias)) for alias in BOTH)), pattern
+
+
+def test_a_new_type_fires_no_trigger():
+    trigger = 'CREATE TRIGGER "a 100% b" AFTER UPDATE OF dec ON app_fired BEGIN UPDATE app_fired SET int = int + 1; END'
+    state = migrate("default", ProjectState(), table("fired", kinds=["int", "dec"]), migrations.RunSQL([trigger]))
+    rows = state.apps.get_model("app.fired").objects
+    rows.create(int=0, dec="12.46")
+    with unittest.TestCase().assertRaises(DataError):
+        too_small = models.DecimalField(max_digits=1, decimal_places=0, null=True)
+        migrate("default", state, migrations.AlterField("fired", "dec", too_small), atomic=False)
+    for new, value in ((models.DecimalField(max_digits=3, decimal_places=1, null=True), 12.5), (field("int"), 13)):
+        state = migrate("default", state, migrations.AlterField("fired", "dec", new))
+        assert rows.values_list("int", "dec").get() == (0, value)
+    rows.update(dec=1)
+    assert rows.get().int == 1
+
+
 def test_lookups_and_orders_use_their_indexes():
     keys = [
         ["text"],
@@ -182,7 +220,8 @@ def test_lookups_and_orders_use_their_indexes():
     model = create("indexed", ["default"], indexes=[models.Index(*key, name=f"i{n}") for n, key in enumerate(keys)])
     searches = """text__startswith='a*'; text__iexact='Ü'; Exact(Lower('text'), 'ü'); date__lt=Now(); json__a='x';
         stamp__lt=Now() - datetime.timedelta(30); stamp__year=2024; id__in=range(999); text__in=range(999);
-        dec__in=range(999); uuid__in=range(999); dec=1; int=2**40"""
+        dec__in=range(999); uuid__in=range(999); dec=1; int=2**40; stamp='2024-05-01 00:00Z';
+        stamp__gt='2024-05-01 00:00Z'"""
     for code in searches.split(";"):
         plan = run(f"rows.filter({code})", rows=model.objects).explain()
         assert "SEARCH app_indexed" in plan, (code, plan)

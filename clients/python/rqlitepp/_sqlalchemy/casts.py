@@ -4,14 +4,9 @@ from typing import Any
 
 from sqlalchemy import types
 
-from .._compatibility import refusal
+from .._compatibility import ROUND_DECIMAL, ROUND_FLOAT, refusal
 from . import kinds
 from .values import BOOLEANS, UUID_PATTERN, quote
-
-# Adding 1.5 * 2^52 leaves no bits for a fraction, so the processor rounds halves to even.
-ROUND_FLOAT = "CASE WHEN abs({0}) < 2e15 THEN {0} + 6755399441055744.0 - 6755399441055744.0 ELSE round({0}) END"
-# The factor lifts a decimal half such as 2.675, whose binary value is slightly smaller.
-ROUND_DECIMAL = "CASE WHEN {0} = round({0}, {1}) THEN {0} ELSE round({0} * 1.0000000000000004, {1}) END"
 
 
 def fail(message: str) -> str:

@@ -45,17 +45,6 @@ def unicode_searches(pattern: str) -> Iterator[Search]:
         yield Search(_with_classes(pattern, reduced=True), reduced_limit, _REPLACEMENTS)
 
 
-def with_ascii_digits(pattern: str) -> str:
-    r"""In PostgreSQL, \d matches only the ten digits of ASCII."""
-    classes = {r"\d": "[:digit:]", r"\D": "[:^digit:]"}
-
-    def convert(match: re.Match[str]) -> str:
-        converted = _ESCAPE.sub(lambda escape: classes.get(escape[0], escape[0]), match[0])
-        return f"[{converted}]" if match[0] in classes else converted
-
-    return _ESCAPE_OR_SET.sub(convert, pattern)
-
-
 def _text_bytes_max(pattern: str, *, reduced: bool) -> int:
     groups = [[_SMALL_CLASS_SIZE]]  # the size of each item in each open group
     for token in _TOKEN.finditer(pattern):

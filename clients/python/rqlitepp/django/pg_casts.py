@@ -9,6 +9,7 @@ from typing import Any
 from django.db import DataError, models
 from django.db.models import functions
 
+from .._compatibility import ROUND_DECIMAL, ROUND_FLOAT
 from .pg_types import (
     FIELDS,
     NUMBERS,
@@ -26,10 +27,7 @@ from .templates import Sql, fill
 
 _DIGITS = 15  # of a decimal that Django reads from SQLite
 _EXACT = decimal.Context(prec=decimal.MAX_PREC, rounding=decimal.ROUND_HALF_UP)
-# The float that stands for 2.675 is slightly smaller, but must be rounded up. An exact value stays as it is.
-HALF_UP = "iif({a} + 0.0 = round({a}, {b}), {a}, round({a} * 1.0000000000000002, {b}))"
-# Adding 1.5 * 2^52 leaves no bits for a fraction.
-HALF_TO_EVEN = "CAST(iif(abs({a}) < 2e15, {a} + 6755399441055744.0 - 6755399441055744.0, round({a})) AS INTEGER)"
+HALF_TO_EVEN = f"CAST({ROUND_FLOAT.format('{a}')} AS INTEGER)"
 TIMESTAMP = "replace(datetime_us({a}), '.000000', '')"
 _TRIMMED = "iif(instr({a}, '.'), rtrim(rtrim({a}, '0'), '.'), {a})"
 _FLOAT = r"\s*[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?\s*"
@@ -59,7 +57,7 @@ _CASTS = {
     ("jsonb", "text"): "CASE WHEN json_type({a}) = 'text' THEN json_quote({a} ->> '$') || '' "
     f"WHEN json_type({{a}}) IN ('array', 'object') THEN {refused('the text of a JSON array or object')} ELSE {{a}} END",
     ("numeric", "float"): "CAST({a} AS REAL)",
-    ("numeric", "integer"): "CAST(iif(abs({a}) < 4e15, round({a}), {a}) AS INTEGER)",
+    ("numeric", "integer"): f"CAST({ROUND_DECIMAL.format('{a}', 0)} AS INTEGER)",
     ("text", "boolean"): _parsed("boolean", " *(t|true|y|yes|on|1|f|false|n|no|off|0) *", "{a} REGEXP '(?i)[ty1]|on'"),
     ("text", "date"): _parsed("date", r"\d+-\d\d-\d\d([ T].*)?", "date(datetime_us(unixepoch_us(substr({a}, 1, 10))))"),
     ("text", "float"): _parsed("float", _FLOAT, "CAST({a} AS REAL)"),
@@ -194,7 +192,7 @@ def _limits(field: Any, connection: Any) -> str:
         valid = _range(field, connection)
         return f"iif({{a}} NOT BETWEEN {valid[0]} AND {valid[-1]}, raise_error('integer out of range'), {{a}})"
     if field_type(field) == "numeric" and (places := field.decimal_places) is not None:
-        value = HALF_UP.replace("{b}", str(places))
+        value = ROUND_DECIMAL.format("{a}", places)
         return f"iif(abs({value}) >= 1e{field.max_digits - places}, raise_error('numeric field overflow'), {value})"
     return "{a}"
 

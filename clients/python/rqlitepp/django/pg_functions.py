@@ -6,8 +6,9 @@ from typing import Any
 from django.db import models
 from django.db.models import functions
 
+from .._compatibility import ROUND_DECIMAL
 from .._time_zones import offset_template
-from .pg_casts import HALF_TO_EVEN, HALF_UP, TIMESTAMP, coerced, converted
+from .pg_casts import HALF_TO_EVEN, TIMESTAMP, coerced, converted
 from .pg_types import NUMBERS, TIMESTAMPS, declared_type, function_name, refuse, scale_of, type_of, unwrapped
 from .templates import Sql, fill, joined
 
@@ -48,7 +49,8 @@ _TEMPLATES = {  # by name and number of arguments
     ("POWER", 2): _partial("power", "{a}", "{b}"),
     ("REPLACE", 3): "CASE WHEN {c} IS NOT NULL THEN replace({a}, {b}, {c}) END",
     ("RIGHT", 2): "substr({a}, 1 + iif({b} < 0, -{b}, max(length({a}) - {b}, 0)))",
-    ("ROUND", 2): f"iif({{b}} < 0, round({{a}} / power(10, -{{b}})) * power(10, -{{b}}), {HALF_UP})",
+    ("ROUND", 2): "iif({b} < 0, round({a} / power(10, -{b})) * power(10, -{b}), "
+    f"{ROUND_DECIMAL.format('{a}', '{b}')})",
     ("STRPOS", 2): "instr({a}, {b})",
     ("SUBSTRING", 2): "substr({a}, max({b}, 1))",
     ("SUBSTRING", 3): "iif({c} < 0 AND {a} || {b} IS NOT NULL, raise_error('negative substring length not allowed'), "

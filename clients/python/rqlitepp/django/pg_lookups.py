@@ -11,9 +11,8 @@ from django.db.models import expressions, lookups
 from django.db.models.fields.json import KeyTextTransform
 from django.db.models.sql.constants import LOUTER
 
-from .._compatibility import like_as_glob
+from .._compatibility import WORD_CHARACTERS, as_re2, like_as_glob
 from . import pg_json
-from .patterns import with_ascii_digits
 from .pg_casts import coerced, converted
 from .pg_types import FIELDS, TIMESTAMPS, Compiled, declared_type, overrides, refuse, type_of
 from .templates import Sql, fill, joined
@@ -54,13 +53,10 @@ def regex(compiler: Any, node: Any) -> Any:
     text = node.rhs.value if isinstance(node.rhs, models.Value) else node.rhs
     if not isinstance(text, str):
         refuse("a regular expression that is not a constant")
-    for token in re.findall(r"\\x[0-9a-fA-F]{3}|\\.|\[:[\w<>]+:\]|\[[.=]\w+[.=]\]|^\(\?\w+\)", text):
-        if token in (r"\b", r"\B") or (len(token) > 2 and token not in ("(?i)", "[:digit:]", "[:xdigit:]")):
-            refuse(f"{token} in a regular expression")
-    kind = lookups.IRegex if isinstance(node, lookups.IRegex) else lookups.Regex
-    return compiler.as_on_sqlite(
-        kind(Compiled(_text(compiler, node), FIELDS["text"]), "(?s)" + with_ascii_digits(text))
-    )
+    wide = as_re2(text, refuse, ignores_case=isinstance(node, lookups.IRegex))
+    narrow = wide.replace(WORD_CHARACTERS, r"\w")  # which compiles to a much smaller program, and suffices for ASCII
+    template = "CASE octet_length({a}) = length({a}) WHEN 1 THEN {a} REGEXP {narrow} WHEN 0 THEN {a} REGEXP {wide} END"
+    return fill(template, a=_text(compiler, node), narrow=("%s", [narrow]), wide=("%s", [wide]))
 
 
 def comparison(compiler: Any, node: Any) -> Any:
@@ -90,6 +86,8 @@ def comparison(compiler: Any, node: Any) -> Any:
         node.lhs = coerced(node.lhs, "timestamptz")
     elif isinstance(node.rhs, int) and isinstance(node.lhs, expressions.Col):
         return _with_integer(compiler, node)
+    elif left in TIMESTAMPS and not node.bilateral_transforms:
+        node = _with_all_spellings(compiler, node)
     is_long = name == "in" and node.rhs_is_direct_value() and len(node.rhs) > _LIST_MAX
     return (is_long and compiler.allows_subqueries and _long_list(compiler, node)) or compiler.as_on_sqlite(node)
 
@@ -105,6 +103,25 @@ def _comparable(compiler: Any, node: Any, other: str) -> Any:
     if other == "date" and type_of(node) in TIMESTAMPS:
         return Compiled(fill(_WITHOUT_MIDNIGHT, a=compiler.operand(node)), FIELDS["date"])
     return coerced(node, other)
+
+
+def _with_all_spellings(compiler: Any, node: Any) -> Any:
+    """Django writes six fractional digits or none, but without the option, Now() stores three."""
+
+    def spellings(value: Any) -> list[Any]:
+        """They are in ascending order, and no other time sorts between them."""
+        if not isinstance(value, str) or not re.fullmatch(r".{16}:\d\d(\.\d{3}000)?", value):
+            return [value]
+        return [value[:-3], value] if "." in value else [value, value + ".000", value + ".000000"]
+
+    name, forms = node.lookup_name, list(map(spellings, node.process_rhs(compiler, compiler.connection)[1]))
+    if all(len(one) == 1 for one in forms):
+        return node
+    left = Compiled(fill("{a}", a=node.process_lhs(compiler, compiler.connection)), FIELDS["text"])
+    if name in ("exact", "in"):
+        return lookups.In(left, [text for one in forms for text in one])
+    low, high = forms[0][0], forms[-1][-1]
+    return FIELDS["text"].get_lookup(name)(left, {"range": (low, high), "gt": high, "lte": high}.get(name, low))
 
 
 def _with_integer(compiler: Any, node: Any) -> Any:

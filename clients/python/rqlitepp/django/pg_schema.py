@@ -1,13 +1,16 @@
 """Migrations with compatibility=postgresql: a constraint is enforced or refused, and a new type converts the rows."""
 
+import contextlib
 import copy
 import re
 from typing import Any
 
-from django.db import NotSupportedError
+from django.db import NotSupportedError, transaction
+from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 from django.db.backends.ddl_references import Columns
 from django.db.models.sql import Query
 
+from .._statement import _tokens
 from .pg_casts import Assigned, checked, holds_all_values
 from .pg_types import Compiled, check_field, field_type, refuse, refused
 from .schema import DatabaseSchemaEditor
@@ -110,7 +113,11 @@ class PostgreSQLSchemaEditor(DatabaseSchemaEditor):
         except NotSupportedError:  # an empty column needs no cast
             error = refused(f"a cast from {field_type(old_field)} to {field_type(new_field)}")
             value = f"iif({column} IS NULL, NULL, {error})"
-        self.execute(f"UPDATE {table} SET {column} = {value} WHERE {column} IS NOT {value}", None)
+        triggers = self._stored(model).triggers  # ALTER TYPE fires none in PostgreSQL
+        drops = [f"DROP TRIGGER {_tokens(sql)[2]}" for sql in triggers]
+        with transaction.atomic(self.connection.alias) if triggers else contextlib.nullcontext():
+            for sql in [*drops, f"UPDATE {table} SET {column} = {value} WHERE {column} IS NOT {value}", *triggers]:
+                BaseDatabaseSchemaEditor.execute(self, sql, None)
 
     def _assigned(self, node: Any, field: Any) -> Sql:
         compiler = Query(None).get_compiler(connection=self.connection)
