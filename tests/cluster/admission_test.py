@@ -163,6 +163,17 @@ def test_a_large_write_fails_alone_immediately_after_the_leader_has_filled():
         assert "disk full, writes are refused" not in node.log()
 
 
+def test_a_large_write_that_only_the_leader_cannot_store_fails_alone():
+    with Mounts() as mounts, Cluster(3) as cluster:
+        for node, mebibytes in zip(cluster.nodes, (32, 200, 200), strict=True):
+            give_disk(mounts, node, mebibytes)
+        leader = with_tables(cluster)
+        wait_healthy(cluster.nodes)  # the leader has the statuses of the others
+        assert FULL in leader.request("POST", "/db/execute", [["INSERT INTO big VALUES(?)", "x" * 34 * MIB]])[1]
+        leader.execute("INSERT INTO other VALUES(1)")
+        assert "disk full, writes are refused" not in leader.log()
+
+
 def test_a_large_write_needs_only_the_disks_of_a_quorum():
     with on_small_disks(3, 100) as (cluster, _):
         leader = with_tables(cluster)

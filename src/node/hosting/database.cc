@@ -212,7 +212,7 @@ Result<> Database::open_store(Index blameless, const store::Store* main) {
   log::info("store", "opening store with node ID " + options_.node_id + ", listening on " + options_.raft_addr);
   const auto measure = [this](const replica::View& view, std::int64_t wanted, store::AdmissionQueue::Measured done) {
     auto report = [this, pinned = pin(), done = std::move(done)](std::int64_t bytes) { if_open([&] { done(bytes); }); };
-    measure_log_space(process_, view, node_->identity().raft_id, wanted, std::move(report));
+    measure_followers(process_.monitor, view, node_->identity().raft_id, wanted, std::move(report));
   };
   const store::Options options{
       .data_dir = options_.data_dir,
@@ -229,7 +229,7 @@ Result<> Database::open_store(Index blameless, const store::Store* main) {
       .blameless = blameless,
       .main = main,
       .disk_budget = &process_.disk_budget,
-      .measure_log_space = measure,
+      .measure_followers = measure,
       .read_connections_max = static_cast<int>(options_.db_max_ro_conns),
       .net_threads = server_->net_threads(),
       .slow_query_log = options_.slow_query_log,

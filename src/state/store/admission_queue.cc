@@ -17,9 +17,9 @@ std::int64_t bytes_to_check(const replica::Proposal& proposal) {
 
 std::int64_t log_space(std::int64_t room, std::int64_t reserve) { return std::max(room, (room + reserve) / 2); }
 
-void refuse_for_disk_space(const replica::Proposal& proposal) {
+void refuse_for_disk_space(raft::Waiter* waiter) {
   const std::string why(executor::stopped_text(raft::Stop::Reason::Disk));
-  if (proposal.waiter) proposal.waiter->failed(without_effect(Errc::NoSpace, why));
+  if (waiter != nullptr) waiter->failed(without_effect(Errc::NoSpace, why));
 }
 
 bool AdmissionQueue::would_delay(const replica::Proposal& proposal) const {
@@ -27,7 +27,7 @@ bool AdmissionQueue::would_delay(const replica::Proposal& proposal) const {
 }
 
 void AdmissionQueue::add(replica::Proposal&& proposal) {
-  if (!would_delay(proposal)) return propose_(std::move(proposal));
+  if (!would_delay(proposal)) return log_.propose(std::move(proposal));
   {
     const std::lock_guard lock(mutex_);
     waiting_.push_back(std::move(proposal));
@@ -36,6 +36,12 @@ void AdmissionQueue::add(replica::Proposal&& proposal) {
     state_ = State::Releasing;
   }
   release(kUnlimited);
+}
+
+void AdmissionQueue::add_batch(std::vector<replica::Proposal>&& proposals) {
+  if (std::ranges::none_of(proposals, std::bind_front(&AdmissionQueue::would_delay, this)))
+    return log_.propose_batch(std::move(proposals));
+  for (replica::Proposal& proposal : proposals) add(std::move(proposal));
 }
 
 void AdmissionQueue::stop() {
@@ -63,10 +69,10 @@ void AdmissionQueue::release(std::int64_t space) {
     for (replica::Proposal& proposal : std::exchange(round_, {})) {
       const std::int64_t bytes = bytes_to_check(proposal);
       if (bytes != 0 && bytes > space) {
-        refuse_for_disk_space(proposal);
+        refuse_for_disk_space(proposal.waiter.get());
       } else {
         space -= bytes;
-        propose_(std::move(proposal));
+        log_.propose(std::move(proposal));
       }
     }
     const std::lock_guard lock(mutex_);
@@ -80,7 +86,7 @@ void AdmissionQueue::release(std::int64_t space) {
       for (const replica::Proposal& proposal : round_) wanted += bytes_to_check(proposal);
     if (wanted != 0) state_ = State::Measuring;
   }
-  measure_(wanted, std::bind_front(&AdmissionQueue::measured, this));
+  log_.measure(wanted, std::bind_front(&AdmissionQueue::measured, this));
 }
 
 }  // namespace rq::store

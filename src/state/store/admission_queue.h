@@ -21,7 +21,7 @@ namespace rq::store {
 // The largest entry for a disk. It may use the reserve, but must then leave room for the next segment.
 std::int64_t log_space(std::int64_t room, std::int64_t reserve);
 
-void refuse_for_disk_space(const replica::Proposal& proposal);
+void refuse_for_disk_space(raft::Waiter* waiter);  // it may be null
 
 class AdmissionQueue {
  public:
@@ -31,24 +31,28 @@ class AdmissionQueue {
   using Measured = std::function<void(std::int64_t bytes)>;
   // Reports how many more bytes the log can take, at most once. It need not look for more than `wanted`.
   using Measure = std::function<void(std::int64_t wanted, Measured done)>;
-  using Propose = std::function<void(replica::Proposal&&)>;
+  struct Log {
+    Measure measure;
+    std::function<void(replica::Proposal&&)> propose;
+    std::function<void(std::vector<replica::Proposal>&&)> propose_batch;
+  };
 
-  AdmissionQueue(Measure measure, Propose propose) : measure_(std::move(measure)), propose_(std::move(propose)) {}
+  explicit AdmissionQueue(Log log) : log_(std::move(log)) {}
 
   // Proposes it, now or later, or fails its waiter with Errc::NoSpace.
   void add(replica::Proposal&& proposal);
-  [[nodiscard]] bool would_delay(const replica::Proposal& proposal) const;
+  void add_batch(std::vector<replica::Proposal>&& proposals);  // they stay together unless one has to wait
   // From now on everything is proposed without a measurement, also what is waiting.
   void stop();
 
  private:
   enum class State : std::uint8_t { Idle, Measuring, Releasing };
 
+  [[nodiscard]] bool would_delay(const replica::Proposal& proposal) const;
   void measured(std::int64_t space);
   void release(std::int64_t space);
 
-  const Measure measure_;
-  const Propose propose_;
+  const Log log_;
   std::mutex mutex_;  // guards the next three; state_ may be read without it
   std::atomic<State> state_{State::Idle};
   bool stopped_ = false;

@@ -29,17 +29,25 @@ class AdmissionQueueTest : public testing::Test {
     };
     queue_.add({.bytes = std::string(static_cast<std::size_t>(bytes), name), .waiter = waiter});
   }
+  void add_batch(std::string first, std::string second) {
+    std::vector<replica::Proposal> batch;
+    batch.push_back({.bytes = std::move(first)});
+    batch.push_back({.bytes = std::move(second)});
+    queue_.add_batch(std::move(batch));
+  }
+  void measure(std::int64_t wanted, AdmissionQueue::Measured done) {
+    EXPECT_FALSE(report_);
+    wanted_ = wanted;
+    report_ = std::move(done);
+  }
   void report(std::int64_t space) { std::exchange(report_, nullptr)(space); }
 
   std::string proposed_, refused_;
   std::int64_t wanted_ = 0;
   AdmissionQueue::Measured report_;
-  AdmissionQueue queue_{[this](std::int64_t wanted, AdmissionQueue::Measured done) {
-                          EXPECT_FALSE(report_);
-                          wanted_ = wanted;
-                          report_ = std::move(done);
-                        },
-                        [this](const replica::Proposal& proposal) { proposed_ += proposal.bytes.front(); }};
+  AdmissionQueue queue_{{.measure = std::bind_front(&AdmissionQueueTest::measure, this),
+                         .propose = [this](const replica::Proposal& proposal) { proposed_ += proposal.bytes.front(); },
+                         .propose_batch = [this](const auto& batch) { proposed_ += std::to_string(batch.size()); }}};
 };
 
 TEST_F(AdmissionQueueTest, SmallProposalsWaitOnlyBehindALargeOne) {
@@ -74,6 +82,15 @@ TEST_F(AdmissionQueueTest, ARefusalNeitherFailsNorReordersSmallProposals) {
   report(-1);
   EXPECT_EQ(proposed_, "cd");
   EXPECT_EQ(refused_, "AB");
+}
+
+TEST_F(AdmissionQueueTest, ABatchStaysTogetherUnlessItHasToWait) {
+  add_batch("a", "b");
+  add_batch("c", std::string(kLarge, 'D'));
+  add_batch("e", "f");
+  EXPECT_EQ(proposed_, "2c");
+  report(kLarge);
+  EXPECT_EQ(proposed_, "2cDef");
 }
 
 TEST_F(AdmissionQueueTest, StopLeavesNothingWaiting) {

@@ -363,6 +363,7 @@ void Store::stop() {
   if (keeper_) keeper_->stop();
   if (integrity_) integrity_->stop();
   if (replica_) replica_->stop();
+  space_worker_.stop();
   admission_.stop();
   gate_.end_all({Errc::NotOpen, {}});  // a conditional load may have arrived after interrupt()
   if (load_trial_) load_trial_->stop();  // whatever it waits for was refused

@@ -20,6 +20,7 @@
 #include "base/histogram.h"
 #include "base/metrics.h"
 #include "base/result.h"
+#include "base/workers.h"
 #include "command/options.h"
 #include "command/outcome.h"
 #include "executor/executor.h"
@@ -116,8 +117,8 @@ struct Options {
   Index blameless;                 // executor.h
   const Store* main = nullptr;     // of a named database: the store of `main`, which outlives it
   io::DiskBudget* disk_budget = nullptr;  // of the node, which outlives the store; null: space is not managed
-  // As AdmissionQueue::Measure, for these voters. It must not call `done` once stop() has begun. May be null.
-  std::function<void(const replica::View&, std::int64_t wanted, AdmissionQueue::Measured done)> measure_log_space = {};
+  // As AdmissionQueue::Measure, for the other voters. It must not call `done` once stop() has begun. May be null.
+  std::function<void(const replica::View&, std::int64_t wanted, AdmissionQueue::Measured done)> measure_followers = {};
   int read_connections_max = 256;  // <= 0: no limit
   unsigned net_threads = 1;
   std::chrono::nanoseconds slow_query_log{0};
@@ -396,8 +397,11 @@ class Store {
   const std::unique_ptr<GateLog> gate_log_;
   transaction::Gate gate_;  // between all that changes data and transactions that clients hold open
   std::unique_ptr<replica::Replica> replica_;
-  AdmissionQueue admission_{std::bind_front(&Store::measure_log_space, this),
-                            [this](replica::Proposal&& proposal) { replica_->propose(std::move(proposal)); }};
+  AdmissionQueue admission_{
+      {.measure = std::bind_front(&Store::measure_log_space, this),
+       .propose = [this](replica::Proposal&& proposal) { replica_->propose(std::move(proposal)); },
+       .propose_batch = [this](std::vector<replica::Proposal>&& batch) { replica_->propose(std::move(batch)); }}};
+  Workers space_worker_{"log-space", 1};  // a measurement can wait for the disk
   ReadTimes read_times_;
   SlowLog slow_log_;
   sql::Statements statements_;

@@ -33,7 +33,7 @@ std::optional<replica::Proposal> Store::admit(const pb::Request& request, Write 
   std::string bytes = proposal_bytes(request);
   const bool is_small = bytes.size() <= kFitsInASegment;
   if (!is_small && disk_share_ && !fits_into_logs(static_cast<std::int64_t>(bytes.size()), disk_share_->last_room())) {
-    refuse_for_disk_space({.waiter = std::move(write.waiter)});
+    refuse_for_disk_space(write.waiter.get());
     return std::nullopt;
   }
   audit(request, write.facts);
@@ -51,10 +51,16 @@ std::optional<replica::Proposal> Store::admit(const pb::Request& request, Write 
 
 // The voters may not have stored the uncommitted entries yet.
 void Store::measure_log_space(std::int64_t wanted, AdmissionQueue::Measured done) {
-  if (!options_.measure_log_space) return done(AdmissionQueue::kUnlimited);
-  replica_->fresh_view([this, wanted, done = std::move(done)](const replica::View& view) {
+  if (!disk_share_ || !options_.measure_followers) return done(AdmissionQueue::kUnlimited);
+  auto measure = [this, wanted, done = std::move(done)](const replica::View& view) {
     const auto uncommitted = static_cast<std::int64_t>(view.queued_bytes);
-    options_.measure_log_space(view, wanted + uncommitted, [=](std::int64_t bytes) { done(bytes - uncommitted); });
+    const io::DiskBudget::State disk = disk_share_->budget().measure();
+    const std::int64_t own = log_space(disk.room, disk.reserve);
+    options_.measure_followers(view, std::min(own, wanted + uncommitted),
+                               [=](std::int64_t bytes) { done(std::min(own, bytes) - uncommitted); });
+  };
+  replica_->fresh_view([this, measure = std::move(measure)](const replica::View& view) {
+    space_worker_.post(std::bind_front(measure, view));
   });
 }
 

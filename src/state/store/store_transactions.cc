@@ -1,5 +1,4 @@
 // Connects interactive transactions (transaction/transactions.h) to the store's log, readers and statistics.
-#include <algorithm>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -27,9 +26,7 @@ void Store::open_transactions() {
     for (transaction::Committer::Unit& unit : units)  // they change only rows
       if (auto proposal = admit(unit.request, {.waiter = std::move(unit.waiter), .begun = clock_.now()}))
         proposals.push_back(*std::move(proposal));
-    if (std::ranges::none_of(proposals, std::bind_front(&AdmissionQueue::would_delay, &admission_)))
-      return replica_->propose(std::move(proposals));
-    for (replica::Proposal& proposal : proposals) admission_.add(std::move(proposal));
+    admission_.add_batch(std::move(proposals));
   };
   const auto ran = [this](const transaction::TransactionCall& call, const command::Outcome& outcome) {
     const std::chrono::nanoseconds took = clock_.now() - call.begun;
