@@ -16,6 +16,7 @@
 #include <thread>
 
 #include "io/overwrites.h"
+#include "io/writeback.h"
 
 namespace rq::io {
 namespace {
@@ -121,7 +122,7 @@ class PosixFile final : public File {
       const std::size_t chunk = static_cast<std::size_t>(std::min<std::uint64_t>(size - at, zeros.size()));
       RQ_CHECK(write_at(at, std::string_view(zeros).substr(0, chunk)));
       at += chunk;
-      if (at % kPacedBytes == 0) RQ_CHECK(pace_writes());
+      if (at % kPacedBytes == 0 && !pace_writeback(fd_)) return failed("sync", path_);
     }
     return {};
   }
@@ -139,22 +140,13 @@ class PosixFile final : public File {
   }
 
  private:
-  // Keeps the disk's queue short, so that the syncs of other files do not wait behind this one's. The next sync
-  // would not report an error again.
-  Result<> pace_writes() {
-    if (::sync_file_range(fd_, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0) return {};
-    const bool is_unavailable = errno == ENOSYS || errno == EPERM || errno == EINVAL || errno == EOPNOTSUPP;
-    return is_unavailable ? Result<>() : failed("sync", path_);
-  }
-
   // A long file that is written from front to back reaches the disk while more of it comes: else all of it would wait
   // for the sync. A hint: what goes wrong is told by the sync.
   void write_out(std::uint64_t begin, std::uint64_t end) {
     if (begin != run_end_) run_begin_ = begin;
     run_end_ = end;
     if (run_end_ - run_begin_ < kWriteOutBytes) return;
-    (void)::sync_file_range(fd_, static_cast<off_t>(run_begin_), static_cast<off_t>(run_end_ - run_begin_),
-                            SYNC_FILE_RANGE_WRITE);
+    start_writeback(fd_, run_begin_, run_end_ - run_begin_);
     run_begin_ = run_end_;
   }
 

@@ -185,10 +185,8 @@ int rq_is_shadow_table_of(sqlite3* db, const char* owner, const char* name);
 ** process whose database nobody else writes. Before the first connection; a second call does nothing. */
 void rq_keep_read_locks(void);
 
-/* Starts to write the dirty pages in the first `bytes` of the file (0: all) to the disk, if it is of the unix VFS.
-** That makes nothing durable. With `waits`, it first waits for the pages that are being written. An error is then that
-** of a failed sync, which the next sync would no longer report. */
-int rq_start_writeback(sqlite3_file* file, sqlite3_int64 bytes, int waits);
+/* The descriptor of an open file of the unix VFS, for io/writeback.h. -1: it is of another VFS. */
+int rq_descriptor(sqlite3_file* file);
 
 /* How much memory one statement of a connection may take to compile (compile_memory.inc). A statement that exceeds it
 ** fails with SQLITE_ERROR. Call it between statements. */

@@ -20,6 +20,7 @@
 #include <utility>
 
 #include "base/assert.h"
+#include "io/writeback.h"
 #include "ledger/effect.h"
 #include "ledger/sqlite_wal.h"
 
@@ -399,7 +400,7 @@ int Shim::write_through(ShimFile* file, std::string_view bytes, std::uint64_t at
   if (file->dirty_bytes >= kWritebackBytes && at >= kSystemPageBytes) {
     file->dirty_bytes = 0;
     // Without the last page, which the next commit changes: some file systems would make it wait for the disk.
-    (void)rq_start_writeback(file->base, static_cast<sqlite3_int64>(at - (at % kSystemPageBytes)), /*waits=*/0);
+    io::start_writeback(rq_descriptor(file->base), 0, at - (at % kSystemPageBytes));
   }
   return SQLITE_OK;
 }
@@ -592,8 +593,8 @@ int Shim::database_write(ShimFile* file, const void* bytes, int size, sqlite3_in
   file->dirty_bytes += static_cast<std::uint64_t>(size);
   if (file->dirty_bytes < std::max(kWritebackBytes, wal_end_ / kWritebacksPerCheckpoint)) return SQLITE_OK;
   file->dirty_bytes = 0;
-  const int rc = rq_start_writeback(file->base, 0, /*waits=*/1);
-  return rc == SQLITE_OK ? rc : stop({Errc::Io, std::string("database sync: ") + sqlite3_errstr(rc)});
+  if (io::pace_writeback(rq_descriptor(file->base))) return SQLITE_OK;
+  return stop({Errc::Io, std::string("database sync: ") + sqlite3_errstr(SQLITE_IOERR_FSYNC)});
 }
 
 // SQLite remembers the frames that earlier passes moved and doesn't move them again, but their pages may be among what
