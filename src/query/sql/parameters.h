@@ -34,6 +34,11 @@ class ParameterFeed {
   // `not enough args to execute query: want N got M`; also SQLite's own errors (value too big).
   Result<> bind(Statement& statement);
   int taken() const { return taken_; }  // places of the list, by the statements so far
+  const std::vector<command::ParameterView>& all() const { return list_; }
+  void rewind(Missing missing) {  // for another pass over the same SQL string
+    taken_ = 0;
+    missing_ = missing;
+  }
 
  private:
   using Named = std::unordered_map<std::string_view, const command::ParameterView*>;

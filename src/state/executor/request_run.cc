@@ -317,11 +317,12 @@ Result<RequestRun::Went> RequestRun::run_text(const std::string& text) {
     return Went::Well;
   }
   if (statement_->has_setting() && (!is_execute() || !render_)) return run_setting();
+  sql::ParameterFeed feed(*statement_, sql::Missing::Error);
   if (!is_execute()) {
-    RQ_TRY(const std::optional<Went> went, run_as_read(text));
+    RQ_TRY(const std::optional<Went> went, run_as_read(text, feed));
     if (went) return *went;
   }
-  return run_pieces(text);
+  return run_pieces(text, feed);
 }
 
 // The effect and the response are those of its PRAGMA, which older nodes compile.
@@ -337,7 +338,7 @@ Result<RequestRun::Went> RequestRun::run_setting() {
     return Went::Failed;
   }
   if (open_ != nullptr && lasts_) {
-    open_->add(writer_, UnitSteps::Kind::Setting, statement_->sql(), *statement_, 0, 0);
+    open_->add(writer_, UnitSteps::Kind::Setting, statement_->sql(), {});
     open_->mark_as_setting(setting);
   }
   if (render_ && !wrote_) results_.nothing(watch_);
@@ -345,10 +346,9 @@ Result<RequestRun::Went> RequestRun::run_setting() {
 }
 
 // A text that only reads: all of it is compiled, its last statement is run. None: it isn't such a text.
-Result<std::optional<RequestRun::Went>> RequestRun::run_as_read(const std::string& text) {
+Result<std::optional<RequestRun::Went>> RequestRun::run_as_read(const std::string& text, sql::ParameterFeed& feed) {
   if (!entry_.undone_pieces.empty() && entry_.undone_pieces.contains({proposal_, piece_})) return std::nullopt;
   const command::Mark begin = command::end_of(outcome_);
-  sql::ParameterFeed feed(*statement_, sql::Missing::Error);
   failure_ = {};
   if (render_) watch_ = sql::Stopwatch::started(entry_.clock, format_.render);
   Result<> done = feed.check_names();
@@ -390,9 +390,8 @@ Result<std::optional<RequestRun::Went>> RequestRun::run_as_read(const std::strin
   return done ? Went::Well : Went::Failed;
 }
 
-Result<RequestRun::Went> RequestRun::run_pieces(const std::string& text) {
-  const pb::Statement& statement = *statement_;
-  sql::ParameterFeed feed(statement, is_query() ? sql::Missing::Error : sql::Missing::Null);
+Result<RequestRun::Went> RequestRun::run_pieces(const std::string& text, sql::ParameterFeed& feed) {
+  feed.rewind(is_query() ? sql::Missing::Error : sql::Missing::Null);
   for (std::size_t next = 0;;) {
     if (!entry_.undone_pieces.empty()) {
       if (const auto at = entry_.undone_pieces.find({proposal_, piece_}); at != entry_.undone_pieces.end()) {
@@ -932,7 +931,7 @@ void RequestRun::remember(const Piece& piece, std::string_view rest, const sql::
                     : (piece.marks & Guard::kSetting) != 0 ? UnitSteps::Kind::Setting
                                                            : UnitSteps::Kind::Done;
   open_->add(writer_, kind, rest.substr(0, static_cast<std::size_t>(piece.statement.tail().data() - rest.data())),
-             *statement_, first_place, feed.taken() - first_place);
+             {feed.all(), statement_->packed_parameters(), first_place, feed.taken() - first_place});
 }
 
 // --- answers

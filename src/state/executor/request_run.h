@@ -115,8 +115,8 @@ class RequestRun {
   Result<Went> run_statements(const pb::Request& list, bool stops_at_error);
   Result<Went> run_text(const std::string& text);
   Result<Went> run_setting();
-  Result<std::optional<Went>> run_as_read(const std::string& text);
-  Result<Went> run_pieces(const std::string& text);
+  Result<std::optional<Went>> run_as_read(const std::string& text, sql::ParameterFeed& feed);
+  Result<Went> run_pieces(const std::string& text, sql::ParameterFeed& feed);
   Result<Went> run_piece(const std::string& text, std::string_view rest, sql::ParameterFeed& feed, std::size_t& next);
   Result<Piece> prepare(std::string_view rest);
   Result<> execute(Piece& piece);

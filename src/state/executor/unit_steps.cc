@@ -8,7 +8,6 @@
 
 #include "base/assert.h"
 #include "command/counters.h"
-#include "command/packed_parameters.h"
 #include "command/unit_parts.h"
 #include "executor/random.h"
 #include "executor/settings.h"
@@ -20,12 +19,11 @@ constexpr int kStepsPerPart = 1000;
 constexpr std::size_t kBytesPerPart = 1U << 20;
 
 // Those of one statement among several: as many places as it took, and all names.
-void put(const pb::Statement& text, int from, int count, pb::Statement& to) {
-  const command::ParameterList list(text);
-  const std::vector<command::ParameterView>& all = list.get();
-  if (count == std::ssize(all) && !text.packed_parameters().empty())
-    return to.set_packed_parameters(text.packed_parameters());
-  for (int i = from; i < from + count; ++i) command::assign(*to.add_parameters(), all.at(i));
+void put(const UnitSteps::Taken& taken, pb::Statement& to) {
+  const auto& [all, packed, from, count] = taken;
+  RQ_ASSERT(from + count <= std::ssize(all));
+  if (count == std::ssize(all) && !packed.empty()) return to.set_packed_parameters(std::string(packed));
+  for (int i = from; i < from + count; ++i) command::assign(*to.add_parameters(), all[i]);
   for (int i = 0; i < std::ssize(all); ++i)
     if ((i < from || i >= from + count) && !all[i].name.empty()) command::assign(*to.add_parameters(), all[i]);
 }
@@ -63,13 +61,13 @@ void UnitSteps::begin_statement(Writer& writer, std::uint32_t number) {
   before_ = counters_of(writer);
 }
 
-void UnitSteps::add(Writer& writer, Kind kind, std::string_view sql, const pb::Statement& text, int from, int count) {
+void UnitSteps::add(Writer& writer, Kind kind, std::string_view sql, const Taken& parameters) {
   const bool is_full = latest_.statements_size() >= kStepsPerPart || latest_bytes_ >= kBytesPerPart;
   if (is_full && apply_rules(writer.settings()) >= kUnitParts) compress_latest();
   is_setting_.push_back(kind == Kind::Setting && has_only_settings(sql));  // PRAGMA optimize writes
   pb::Statement& statement = *latest_.add_statements();
   statement.set_sql(std::string(sql));
-  put(text, from, count, statement);
+  put(parameters, statement);
   latest_bytes_ += statement.ByteSizeLong();
   pb::Unit::Step& step = *latest_.mutable_unit()->add_steps();
   step.set_wall_ms(wall_ms_);

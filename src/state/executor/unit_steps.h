@@ -7,11 +7,13 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "command/command.pb.h"
+#include "command/packed_parameters.h"
 #include "executor/rebuild.h"
 #include "executor/writer.h"
 #include "sql/reader.h"
@@ -32,8 +34,13 @@ class UnitSteps {
   bool is_setting() const { return setting_; }
   // Its statement of this number (from 0) is about to run: with random numbers of its own.
   void begin_statement(Writer& writer, std::uint32_t number);
-  // It has run, and is to run again. `sql` is a part of `text`, and took `count` of its parameters from `from` on.
-  void add(Writer& writer, Kind kind, std::string_view sql, const pb::Statement& text, int from, int count);
+  struct Taken {  // by one statement, of the parameters of its SQL string
+    std::span<const command::ParameterView> all;
+    std::string_view packed;  // the same, if they arrived in that form
+    int from = 0, count = 0;
+  };
+  // It has run, and is to run again.
+  void add(Writer& writer, Kind kind, std::string_view sql, const Taken& parameters);
   void mark_as_setting(const pb::Statement::Setting& setting);  // the one that was added last
 
   // Statements that the unit omits can leave their schema or statistics in SQLite's memory, and so decide which rows a
