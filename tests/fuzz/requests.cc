@@ -1,5 +1,7 @@
 #include "auth/credentials.h"
 #include "base/assert.h"
+#include "base/go_text.h"
+#include "base/hex.h"
 #include "command/command.pb.h"
 #include "config/flags.h"
 #include "fuzz/targets.h"
@@ -13,6 +15,7 @@
 #include "sql/dates.h"
 #include "session/dump_filter.h"
 #include "sql/statement_facts.h"
+#include "sql/test_connection.h"
 
 #include <string>
 #include <vector>
@@ -97,6 +100,13 @@ void sql_text(std::string_view input) {
   }
   std::string out;
   (void)sql::append_date(out, input);
+  static const sql::test::Database db;
+  const std::string text = "CAST(x'" + hex_of(input) + "' AS TEXT)";
+  const std::string lower = db.rows("SELECT unicode_lower(unicode_upper(" + text + "))");
+  if (is_utf8(input)) RQ_ASSERT(is_utf8(lower));
+  const std::string same =
+      db.rows("SELECT unixepoch_us(datetime_us(t)) = t FROM (SELECT unixepoch_us(" + text + ") t)");
+  RQ_ASSERT(same == "1" || same.find("() needs a") != std::string::npos);
 }
 
 void credentials(std::string_view input) {

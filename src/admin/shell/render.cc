@@ -7,6 +7,7 @@
 
 #include "base/go_text.h"
 #include "base/hex.h"
+#include "base/utf8.h"
 #include "shell/csv_value.h"
 #include "shell/tree.h"
 
@@ -361,16 +362,6 @@ std::string_view default_null(Mode mode) {
       return "";
   }
   return "";
-}
-
-// The first code point of `text`, and its size in bytes; a byte that begins none stands for itself.
-std::pair<char32_t, std::size_t> code_point(std::string_view text) {
-  const auto lead = static_cast<unsigned char>(text[0]);
-  const std::size_t size = lead < 0x80 ? 1 : lead >= 0xF0 ? 4 : lead >= 0xE0 ? 3 : lead >= 0xC0 ? 2 : 1;
-  if (size == 1 || size > text.size()) return {lead, 1};
-  char32_t value = lead & (0x7FU >> size);
-  for (std::size_t i = 1; i < size; ++i) value = (value << 6U) | (static_cast<unsigned char>(text[i]) & 0x3FU);
-  return {value, size};
 }
 
 }  // namespace

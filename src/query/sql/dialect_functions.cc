@@ -10,6 +10,7 @@
 #include <string>
 
 #include "base/go_text.h"
+#include "base/utf8.h"
 #include "sql/case_tables.h"
 #include "sql/functions.h"
 
@@ -21,12 +22,6 @@ int in_other_case(std::span<const CaseRun> runs, int code) {
   return run != runs.end() && code >= run->first && (code - run->first) % run->step == 0 ? code + run->offset : code;
 }
 
-void append_code_point(std::string& text, int code) {
-  const int trailing = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-  text += static_cast<char>(trailing == 0 ? code : (0xff80 >> trailing) | (code >> (6 * trailing)));
-  for (int i = trailing - 1; i >= 0; --i) text += static_cast<char>(0x80 | ((code >> (6 * i)) & 0x3f));
-}
-
 // Bytes that are not valid UTF-8 stay as they are.
 template <const auto& Runs>
 void change_case(const FunctionCall& call) {
@@ -36,16 +31,14 @@ void change_case(const FunctionCall& call) {
   out.reserve(rest.size());
   while (!rest.empty()) {
     const auto lead = static_cast<unsigned char>(rest.front());
-    const std::string_view letter = rest.substr(0, lead < 0xc0 ? 1 : lead < 0xe0 ? 2 : lead < 0xf0 ? 3 : 4);
-    if (lead < 0x80 || !is_utf8(letter)) {
+    const auto [code, size] = code_point(rest);
+    if (size == 1 || !is_utf8(rest.substr(0, size))) {
       out += static_cast<char>(lead >= Runs[0].first && lead <= Runs[0].last ? lead + Runs[0].offset : lead);
       rest.remove_prefix(1);
       continue;
     }
-    int code = lead & (0x7f >> letter.size());
-    for (const char byte : letter.substr(1)) code = (code << 6) | (byte & 0x3f);
-    append_code_point(out, in_other_case(Runs, code));
-    rest.remove_prefix(letter.size());
+    append_code_point(out, static_cast<char32_t>(in_other_case(Runs, static_cast<int>(code))));
+    rest.remove_prefix(size);
   }
   call.return_text(out);
 }
