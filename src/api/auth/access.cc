@@ -1,9 +1,12 @@
 #include "auth/access.h"
 
+#include <openssl/evp.h>
 #include <openssl/sha.h>
 
 #include <array>
 
+#include "base/assert.h"
+#include "base/hex.h"
 #include "base/json_reader.h"
 #include "base/json_writer.h"
 #include "base/strings.h"
@@ -12,7 +15,7 @@ namespace rq::auth {
 namespace {
 
 constexpr std::uint32_t kAccessFormat = 1;
-constexpr std::string_view kSecretPrefix = "rqt_", kHexDigits = "0123456789abcdef";
+constexpr std::string_view kSecretPrefix = "rqt_";
 constexpr std::size_t kDigitsOf256Bits = 64;
 
 JsonObject encode_account(const std::string& name, const Account& account) {
@@ -92,13 +95,12 @@ std::uint64_t version_of_token(std::string_view secret) {
   return to_number<std::uint64_t>(secret.substr(0, end)).value_or(0);
 }
 
+// Each layer that checks a request calls this. SHA256() would look up the algorithm every time, under a lock.
 std::string token_hash(std::string_view secret) {
+  static const EVP_MD* const sha256 = EVP_MD_fetch(nullptr, "SHA256", nullptr);
   std::array<unsigned char, SHA256_DIGEST_LENGTH> digest{};
-  SHA256(reinterpret_cast<const unsigned char*>(secret.data()), secret.size(), digest.data());
-  std::string out;
-  out.reserve(kDigitsOf256Bits);
-  for (const unsigned byte : digest) out.append({kHexDigits[byte >> 4U], kHexDigits[byte & 15U]});
-  return out;
+  RQ_ASSERT(EVP_Digest(secret.data(), secret.size(), digest.data(), nullptr, sha256, nullptr) == 1);
+  return hex_of({reinterpret_cast<const char*>(digest.data()), digest.size()});
 }
 
 }  // namespace rq::auth

@@ -94,14 +94,8 @@ std::string session_subject(std::string_view username, const Token* token) {
 
 const Token* find_token(const User& user, std::string_view secret) {
   if (user.tokens.empty()) return nullptr;
-  // The last token that was right, and its hash. A request is identified several times, and most have the same token.
-  thread_local std::optional<std::pair<std::string, std::string>> last;
-  const bool is_last = last && equal_in_constant_time(secret, last->first);
-  const auto found = is_last ? std::ranges::find(user.tokens, last->second, &Token::hash)
-                             : std::ranges::find(user.tokens, token_hash(secret), &Token::hash);
-  if (found == user.tokens.end() || found->expired(wall_ms())) return nullptr;
-  if (!is_last) last.emplace(secret, found->hash);
-  return &*found;
+  const auto found = std::ranges::find(user.tokens, token_hash(secret), &Token::hash);
+  return found == user.tokens.end() || found->expired(wall_ms()) ? nullptr : &*found;
 }
 
 class FileAuthority final : public Authority, public Sessions {
