@@ -21,6 +21,7 @@ import sqlalchemy as sa
 from alembic.autogenerate import compare_metadata, produce_migrations, render_python_code
 from alembic.migration import MigrationContext
 from alembic.operations import Operations
+from alembic.util import CommandError
 from application import TOP, run_tests
 from harness import Cluster
 from postgresql_test import pg_dump, psql
@@ -216,6 +217,10 @@ def test_every_default_has_the_value_and_the_encoding_of_a_parameter():
         ("sa.Date()", "sa.func.now()"),
         ("sa.Numeric(9, 2)", "'2.50'"),
         ("sa.DateTime(True)", *text("'2001-02-03 04:05:00+02'::timestamp with time zone")),
+        ("pg.INET()", "'0:0::A/128'"),
+        ("pg.CIDR()", *text("'10.0.0.1'::cidr")),
+        ("pg.MACADDR()", "'0800.2B01.0203'"),
+        ("sa.Interval()", "'-1 day 1.5 seconds'"),
         ("pg.JSONB()", *text("'{}'::jsonb")),
     ]
     columns = [sa.Column(f"c{n}", eval(type_), server_default=eval(given)) for n, (type_, given) in enumerate(cases)]
@@ -248,6 +253,35 @@ def test_every_conversion_gives_the_value_of_postgresql_or_its_error():
                 assert agree("DELETE FROM t WHERE id = (SELECT max(id) FROM t) RETURNING id"), history.log
             compare_encodings(history.table("t"))
             agree(history.table("t").insert().values(id=9, c=KINDS[target].values[-1]))
+
+
+def test_network_addresses_are_checked_and_normalized():
+    hosts = "10.0.0.1 10.0.0.1/32 10.0.0.1/8 10.0.0.0/8 10.0.0.0/255.0.0.0 10.0.0.256 0:0::A ::a ::ffff:102:304 ::1%1 x"
+    cards = "08-00-2B-01-02-03 08002b:010203 0800.2b01.0204 08002b0102030405 08:00:2b x"
+    for name, given in {"INET": hosts, "CIDR": hosts, "MACADDR": cards, "MACADDR8": cards}.items():
+        clear()
+        revise(f"op.create_table('t', sa.Column('c', pg.{name}, unique=True))")
+        table = sa.table("t", column := sa.column("c", getattr(pg, name)))
+        for value in given.split():
+            for stored, _ in agree(table.insert().values(c=value).returning(column, sa.text("concat(c)"))) or ():
+                assert agree(table.select().where(column == value, column.in_([stored])))
+
+
+def test_a_conversion_keeps_triggers_and_does_not_fire_them():
+    family()
+    with engines()[1].begin() as connection:
+        for verb in "INSERT", "UPDATE", "DELETE":
+            body = "BEGIN SELECT raise(ABORT, 'fired'); END"
+            connection.exec_driver_sql(f"CREATE TRIGGER on_{verb} AFTER {verb} ON t {body}")
+    revise("op.add_column('t', sa.Column('c', sa.Integer, server_default='1'))")
+    for type_ in "BigInteger", "Float", "Integer", "Text", "String(3)":
+        revise(f"op.alter_column('t', 'c', type_=sa.{type_})")
+    check.assertRaisesRegex(sa.exc.DBAPIError, "fired", revise, "op.execute('UPDATE t SET c = 2')", engines()[1])
+
+
+def test_offline_mode_is_refused():
+    with check.assertRaisesRegex(CommandError, f"--sql.*{REFUSAL}"):
+        MigrationContext.configure(url=engines()[1].url, opts={"as_sql": True})
 
 
 def test_a_default_is_rounded_to_the_scale_of_its_column():
@@ -383,6 +417,7 @@ def test_autogenerate_finds_changes_and_its_revision_removes_them():
 def test_refusals_name_the_construct():
     family()
     revise("op.add_column('p', sa.Column('at', sa.DateTime)); op.create_index('i', 'p', [sa.text('lower(name)')])")
+    revise("op.add_column('p', sa.Column('host', pg.INET))")
     for construct, source in {
         "TSVECTOR": "add_column('p', sa.Column('c', pg.TSVECTOR))",
         "txid_current": "add_column('p', sa.Column('c', sa.Integer, server_default=sa.func.txid_current()))",
@@ -392,6 +427,8 @@ def test_refusals_name_the_construct():
         "start": "create_table('n', sa.Column('c', sa.Integer, sa.Identity(start=5), primary_key=True))",
         "partition_by": "create_table('n', sa.Column('c', sa.Integer), postgresql_partition_by='HASH (c)')",
         "postgresql_using": "alter_column('t', 'owner', type_=sa.Float, postgresql_using='owner / 2::float')",
+        "text to inet": "alter_column('p', 'host', type_=pg.INET)",
+        "inet to text": "alter_column('p', 'host', type_=sa.Text, existing_type=pg.INET)",
         "DEFERRABLE": "create_unique_constraint(None, 't', ['id'], deferrable=True)",
         "EXCLUDE": "create_exclude_constraint('x', 't', ('id', '='))",
         "LIKE": "create_check_constraint(None, 'p', \"name NOT LIKE 'A'\")",

@@ -121,6 +121,7 @@ GRAMMAR = {
         select(x := select(<T>.label('x')).subquery().c.x).distinct().order_by(x)
         select(x := union(select(<T>.label('x')), select(<T>)).cte().c.x).order_by(x.desc())
         update(t).where(<bool>).values(T1=<T>).returning(c.id, c.T1); delete(t).where(<bool>).returning(c.id, <T>)
+        delete(t).where(c.T1 == (u := t.alias()).c.T2, or_(u.c.bool1, <bool>)).returning(c.id, <T>)
         update(t).values(date1=<tz>, ts1=<date>, int1=<num>, num1=<num> / 8, text1=<uuid>).returning(t)
         pg.insert(t).values(id=$int, T1=$T).on_conflict_do_update('things_pkey', set_={'T2': <T>}).returning(t)""",
 }

@@ -128,6 +128,7 @@ def test_other_statements():
         "c.tz1 + datetime.timedelta(days=30) < f.now()",
         "f.now() - datetime.timedelta(hours=1) < datetime.datetime.now(datetime.UTC)",
         "c.tz1.op('AT TIME ZONE')('Europe/Berlin') + cast('1 day 2 hours', pg.INTERVAL)",
+        "select(*(cast(x, Interval) for x in ('0', '-1 days +02:03:04.5', '1.5 Weeks', '1 day -0:30', '100:00:00')))",
         "c.uuid1.in_(['{A0EEBC99-9C0B4EF8-BB6D6BB9-BD380A11}', '0000-' * 7 + '0001'])",
         "select(cast('12', Integer), cast(1.5, Integer), cast(12, String), f.round(Decimal('2.675'), 2))",
         "select(f.count(f.distinct(c.text1)), f.count(text('DISTINCT int1')), cast(UUID(int=1), Text))",
@@ -142,6 +143,8 @@ def test_other_statements():
         "insert(t).values([{'id': 98, 'date1': f.to_timestamp(1)}, {'id': 99, 'date1': None}]).returning(t)",
         "pg.insert(t).from_select(['id', 'date1'], select(c.id + 25, c.ts1)).on_conflict_do_nothing().returning(t)",
         "update(t).values(int1=select(f.sum((u := t.alias()).c.int1)).where(u.c.id < c.id).label('n')).returning(t)",
+        "delete(t).where(c.id == (u := t.alias()).c.id + 1, u.c.id == select(c.int1).cte().c.int1).returning(t)",
+        "select(c.id).where(c.ts1.in_(select(c.date1).correlate(None))).order_by(c.id)",
         "select(c.id).order_by(c.id).offset(3).fetch(2)",
         "union(select(c.id), select(c.int1)).order_by('id').offset(3).limit(null())",
         "~exists().where(t.alias().c.int1 == c.id)",
@@ -180,6 +183,9 @@ def test_refusals_name_the_construct():
     for code, name in {
         "select(c.id).distinct(c.int1)": "DISTINCT ON",
         "delete(t).returning(select(f.count()).select_from(t.alias()).label('n'))": "RETURNING",
+        "delete(t).where(c.id == (u := t.alias()).c.int1).returning(u.c.id)": "another table",
+        "update(t).values(int2=1).where(c.id == (u := t.alias()).c.int1).returning(u.c.id + 1)": "another table",
+        "column('host', pg.INET) < '::1'": "inet",
         "pg.array([1])": "array",
         "column('tags', pg.ARRAY(Text)).contains(['a'])": "@> (array",
         "c.id == any_([1])": "ANY",
@@ -219,13 +225,16 @@ def plan(connection, statement):
 def test_indexes_apply():
     lookups = """c.T1 == $T; c.tz1 >= f.now() - $span; c.date1 < f.now(); c.ts1 == $ts; c.ts1.between($date, $ts)
         c.text1.startswith('Ž'); c.int1.in_(range(600)); c.uuid1.in_([$uuid] * 600); c.int1 > 1.5; c.enum1 >= 'mid'
-        f.lower(c.text2) == 'a'; c.json1['b'].astext == 'a'; cast(c.ts2, Date) == $date"""
+        f.lower(c.text2) == 'a'; c.json1['b'].astext == 'a'; cast(c.ts2, Date) == $date
+        tuple_(c.ts1, c.id) > ($ts, 5); c.ts1.is_not_distinct_from($ts); c.ts1.in_(select(t.alias().c.ts2))"""
     with ours.connect() as connection:
         for number, key in enumerate([f.lower(c.text2), c.json1["b"].astext, sa.cast(c.ts2, sa.Date)]):
             sa.Index(f"computed{number}", key).create(connection)
         for rule in lookups.replace("\n", ";").split(";"):
             steps = plan(connection, build(f"select(t).where({expand(random.Random(SEED), rule, 0)})"))
             assert "SEARCH things" in steps, (rule, steps)
+        assert "SCAN" not in plan(connection, build("delete(t).where(c.int1 == (u := t.alias()).c.int2, u.c.id == 1)"))
+        assert "AUTOMATIC" in plan(connection, build("select(c.id).where(c.tz2 == t.alias().c.tz2)"))
         for keys in ([c.id], [c.ts1, c.id], [c.text1.desc(), c.id.desc()]):
             assert "TEMP B-TREE" not in plan(connection, TABLE.select().order_by(*keys)), keys
 
@@ -274,6 +283,11 @@ def use_the_orm(engine):
             yield [row._mapping[start] for row in session.query(start, f.count()).group_by(start).order_by(start)]
         yield session.query(Order).distinct().count()
         yield session.query(Order.name).union(session.query(f.upper(Order.name))).order_by(Order.name).all()
+        parent = orm.aliased(Order)
+        for name, strategy in ("x", "auto"), ("Ž", "fetch"):
+            part = session.get(Order, UUID(int=3))
+            yield session.query(Order).filter(Order.parent == parent.id, parent.name == name).delete(strategy)
+            yield part in session
 
 
 def test_the_orm():
@@ -302,6 +316,39 @@ def test_values_that_were_stored_without_the_option():
     for column in (c.ts1, c.date1, c.time1, c.span1, c.uuid1, c.num1):
         old, new = (column.type.dialect_impl(each).bind_processor(each) for each in (sqlite.dialect(), ours.dialect))
         assert all(old(value) == new(value) for value in VALUES[column.name[:-1]]), column
+
+
+def test_times_without_a_fraction_equal_their_long_form():
+    columns = (sa.Column(name, sa.DateTime, index=True, server_default=f.now()) for name in "ab")
+    table = sa.Table("stamps", sa.MetaData(), sa.Column("id", sa.Integer, primary_key=True), *columns)
+    (key, a, b), other, moment = table.c, table.alias().c, dt.datetime(2030, 1, 1)
+    forms = ["NULL", *(f"'2030-01-01 00:00:{end}'" for end in ("00", "00.000000", "00.000001", "01"))]
+    rows = ", ".join(f"({x}, {y})" for x in forms for y in forms)
+    for engine in (ours, reference):
+        with engine.begin() as connection:
+            table.create(connection)
+            connection.exec_driver_sql(f"INSERT INTO stamps(a, b) VALUES {rows}")
+    pairs = [(a, b), (a, f.coalesce(b, a)), (f.coalesce(a, b), moment), (sa.tuple_(a, key), sa.tuple_(moment, 8))]
+    signs = ["__eq__", "__lt__", "__le__", "__gt__", "__ge__", "__ne__", "is_distinct_from", "is_not_distinct_from"]
+    tests = [getattr(left, sign)(right) for left, right in pairs for sign in signs]
+    for test in [*tests, a.in_([b]), a.not_in(sa.select(other.b).where(other.id == key))]:
+        statement = sa.select(test).order_by(key)
+        assert outcome(ours, statement) == outcome(reference, statement), str(test)
+    with ours.connect() as connection:
+        for join in (getattr(a, sign)(other.b) for sign in signs[:5]):
+            assert all("SCAN" not in plan(connection, sa.select(key).where(join, x == 1)) for x in (key, other.id))
+
+
+def test_an_identity_that_is_always_generated_takes_no_value():
+    key = sa.Column("id", sa.Integer, sa.Identity(always=True), primary_key=True)
+    table = sa.Table("tickets", sa.MetaData(), key, sa.Column("n", sa.Integer))
+    insert, update = table.insert().returning(key), table.update().returning(key)
+    writes = [insert.values(id=5), insert.values([(5, 1)]), insert.from_select([key], sa.select(c.id))]
+    for engine in (reference, ours):
+        table.create(engine)
+        assert outcome(engine, insert, {"n": 1}) == [(1,)] and outcome(engine, update.where(key == 1), {"n": 2}) == []
+        for write in [*zip(writes), (insert, {"id": 5}), (update.values(id=key + 1),)]:
+            assert "GENERATED ALWAYS" in str(outcome(engine, *write)), write
 
 
 def test_without_the_option_sql_is_unchanged_and_warnings_are_logged_once():

@@ -16,9 +16,11 @@ from alembic.ddl.impl import DefaultImpl
 from alembic.ddl.sqlite import SQLiteImpl
 from alembic.operations.batch import BatchOperationsImpl
 from alembic.runtime.migration import MigrationContext
+from alembic.util import CommandError
 
 from ._alembic_batch import BatchRebuild, altered, definition
 from ._alembic_postgresql import CompatibleImpl
+from ._compatibility import refusal
 from ._connection import Connection
 from ._definition import Table, folded, quoted
 from ._errors import Error
@@ -276,11 +278,13 @@ _original_run_migrations = MigrationContext.run_migrations
 def _get_by_dialect(dialect: Any) -> Any:
     registered = _original_get_by_dialect(dialect)  # a project may have its own subclass of SQLiteImpl
 
-    def create(dialect: Any, connection: Any, *arguments: Any, **options: Any) -> Any:
+    def create(dialect: Any, connection: Any, as_sql: bool, *arguments: Any, **options: Any) -> Any:
+        if as_sql and dialect.means_postgresql:
+            raise CommandError(refusal("offline mode (--sql)", "the SQL depends on the stored tables, so omit --sql"))
         is_live = isinstance(connection, sa.Connection)
         bases = (CompatibleImpl, RqliteImpl) if dialect.means_postgresql else (RqliteImpl,)
         kind = type("RqliteImpl", (*bases, registered), {}) if is_live else registered
-        return kind(dialect, connection, *arguments, **options)
+        return kind(dialect, connection, as_sql, *arguments, **options)
 
     return create if getattr(dialect, "driver", None) == "rqlitepp" else registered
 

@@ -21,7 +21,7 @@ from ._migration import child_tables, has_child_rows, query, stored_table
 from ._rebuild import Rebuild
 from ._sqlalchemy import ddl
 from ._sqlalchemy.ddl_values import as_written, conversion, default_sql, kind_of
-from ._sqlalchemy.kinds import refuse
+from ._sqlalchemy.kinds import ADDRESSES, of_type, refuse
 
 _DEPENDS_ON_ENCODING = re.compile(r"(?i)'|(lower|upper|length|trim|substr) ?\(")
 
@@ -213,7 +213,8 @@ class CompatibleImpl(SQLiteImpl):
         if kind_of(column.type) == "timestamp":
             name = "TIMESTAMPTZ" if given is None else ddl.logical_type(self.dialect, given)
             return name if name in ("TIMESTAMPTZ", "INTERVAL") else column.type
-        return column.type
+        address = "" if given is None else of_type(sa.types.to_instance(given))
+        return address if address in ADDRESSES else column.type
 
     def _default_clause(self, default: Any, column: Column, given_type: Any) -> str:
         if isinstance(default, sa.Computed | sa.Identity):

@@ -107,6 +107,7 @@ class Dialect(SQLiteDialect):
         if self.means_postgresql:
             self.statement_compiler, self.colspecs = writes.Compiler, values.COLSPECS
             self.execution_ctx_cls = _CompatibleContext
+            self.delete_returning_multifrom = True
 
     @classmethod
     def import_dbapi(cls) -> Any:

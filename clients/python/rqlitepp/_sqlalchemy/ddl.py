@@ -19,7 +19,7 @@ from sqlalchemy.dialects.sqlite.base import SQLiteDDLCompiler, SQLiteTypeCompile
 from .._definition import Column, Constraint, folded, quoted
 from .._statement import _TOKEN, _tokens
 from .ddl_values import POSTGRESQL, as_written, default_sql, kind_of
-from .kinds import refuse
+from .kinds import ADDRESSES, of_type, refuse
 from .values import quote
 
 _logger = logging.getLogger("rqlitepp")
@@ -179,11 +179,8 @@ def special_method(index: Any) -> str:
 def logical_type(dialect: Any, type_: Any) -> str:
     """The name in DDL, or PostgreSQL's where that name would be ambiguous."""
     type_ = _resolved(dialect, sa.types.to_instance(type_))
-    if isinstance(type_, sa.Interval | postgresql.INTERVAL):
-        return "INTERVAL"
-    if isinstance(type_, sa.DateTime) and type_.timezone:
-        return "TIMESTAMPTZ"
-    return "UUID" if isinstance(type_, sa.Uuid) else str(type_.compile(dialect))
+    kind = of_type(type_)
+    return kind.upper() if kind in ("interval", "timestamptz", "uuid", *ADDRESSES) else str(type_.compile(dialect))
 
 
 def is_serial(column: Any) -> bool:

@@ -4,21 +4,20 @@ Each has the encoding of a bound parameter of that type. A spelling that is not 
 """
 
 import contextlib
-import datetime
 import itertools
-import json
 import re
-import uuid
-from collections.abc import Callable
 from decimal import ROUND_HALF_UP, Decimal
 from typing import Any
 
 from sqlalchemy.dialects.postgresql.base import PGDialect
+from sqlalchemy.exc import CompileError
 
+from .._compatibility import ROUND_DECIMAL
 from .._definition import normalized, unparenthesized
+from .._errors import DataError
 from . import casts
-from .kinds import refuse
-from .values import BOOLEANS, quote
+from .kinds import ADDRESSES, refuse
+from .values import encode, quote
 
 # By the names of types in both databases. Any other type, such as an enum, is "text".
 _KINDS = {
@@ -29,7 +28,7 @@ _KINDS = {
     "timestamp": "DATETIME|TIMESTAMP(TZ)?",
     "jsonb": "JSON(B|_TEXT)?",
     "bytea": "BLOB|BYTEA",
-    **{kind: kind for kind in ("date", "time", "interval", "uuid")},
+    **{kind: kind for kind in ("date", "time", "interval", "uuid", *ADDRESSES)},
 }
 _NUMBER = r"[-+]?(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?"
 _TYPE = r'[\w."]+(?: varying| precision)?(?: ?\([\d, ]+\))?(?: with(?:out)? time zone)?'
@@ -67,7 +66,7 @@ def default_sql(written: str, type_name: str) -> str | None:
         return "NULL"
     if any(sql in operand for _, sql in _GENERATORS.values() if "(" in sql) or re.fullmatch(r"[xX]'\w*'", operand):
         return f"({operand})"  # from the reflection of such a default
-    with contextlib.suppress(ValueError, ArithmeticError, KeyError):
+    with contextlib.suppress(ValueError, ArithmeticError, DataError, CompileError):
         if generator := _generator(operand):
             if generator[1] == _NOW and kind_of(type_name) == "date":
                 return "CURRENT_DATE"  # as in an imported table, so that autogenerate finds no change
@@ -102,7 +101,7 @@ def _converted(value: str, types: list[str]) -> str:
             value = f"iif({_TOO_LONG[target].format(value)}, {error}, {value})"
         value = casts.convert(value, source, "timestamptz" if target == "timestamp" and _has_zone(new) else target)
         if (scale := _scale(new)) is not None and scale != _scale(old) and source != "integer":
-            value = f"({casts.ROUND_DECIMAL.format(value, scale)})"
+            value = f"({ROUND_DECIMAL.format(value, scale)})"
     return value
 
 
@@ -123,8 +122,8 @@ def _without_casts(sql: str) -> tuple[str, list[str]]:
 
 def _generator(sql: str) -> tuple[str, str] | None:
     if shifted := re.fullmatch(rf"(?i)(?:{_CLOCK}) *(?P<sign>[-+]) *(interval )?'(?P<by>[^']+)'(::interval)?", sql):
-        microseconds = _duration(shifted["by"]) // datetime.timedelta.resolution
-        return "TIMESTAMP", f"datetime_us(unixepoch_us({_NOW}) {shifted['sign']} {microseconds})"
+        interval = _constant(shifted["by"], "INTERVAL")
+        return "TIMESTAMP", f"datetime_us(unixepoch_us({_NOW}) {shifted['sign']} unixepoch_us({interval}))"
     return next((result for pattern, result in _GENERATORS.items() if re.fullmatch(pattern, sql, re.I)), None)
 
 
@@ -133,38 +132,17 @@ def _scale(type_name: str) -> int | None:
     return int(match[1] or 0) if match else None
 
 
-def _duration(text: str) -> datetime.timedelta:
-    """Months and years have no fixed length."""
-    units = "".join(rf"(?:(?P<{unit}s>\d+) *{unit}s? *)?" for unit in ("week", "day", "hour", "minute", "second"))
-    spelled_out = re.sub(r"(\d+):(\d\d):(\d\d)$", r"\1 hours \2 minutes \3 seconds", text.lower())
-    if not (match := re.fullmatch(units + "0?", spelled_out)):
-        raise ValueError(text)
-    return datetime.timedelta(**{unit: int(count) for unit, count in match.groupdict("0").items()})
-
-
 def _constant(text: str, type_name: str) -> str:
     kind, scale = kind_of(type_name), _scale(type_name)
     if kind in ("integer", "float", "numeric") and re.fullmatch(_NUMBER, text):
         scale = 0 if kind == "integer" else scale
         number = Decimal(text) if scale is None else Decimal(text).quantize(Decimal(10) ** -scale, ROUND_HALF_UP)
         return f"{number.normalize():f}"
-    if kind == "timestamp":
-        time = datetime.datetime.fromisoformat(text)
-        if time.tzinfo and _has_zone(type_name):  # a timestamp without a zone ignores the offset
-            time = time.astimezone(datetime.UTC)
-        return quote(time.replace(tzinfo=None).isoformat(" ", "microseconds"))
     if kind == "bytea" and "\\" not in text.removeprefix("\\x"):
         data = bytes.fromhex(text[2:]) if text.startswith("\\x") else text.encode()
         return f"(x'{data.hex()}')"
-    return _ENCODERS[kind](text)
-
-
-_ENCODERS: dict[str, Callable[[str], str]] = {
-    "boolean": lambda text: str(int(BOOLEANS[text.strip().lower()])),
-    "date": lambda text: quote(str(datetime.datetime.fromisoformat(text).date())),
-    "interval": lambda text: _constant(str(datetime.datetime(1970, 1, 1) + _duration(text)), "TIMESTAMP"),
-    "jsonb": lambda text: quote(json.dumps(json.loads(text))),
-    "text": quote,
-    "time": lambda text: quote(f"{datetime.time.fromisoformat(text):%H:%M:%S.%f}"),
-    "uuid": lambda text: quote(uuid.UUID(text).hex),
-}
+    if kind in ("integer", "float", "numeric", "bytea"):
+        raise ValueError(text)
+    kind = "timestamptz" if kind == "timestamp" and _has_zone(type_name) else kind
+    value = text if kind == "text" else encode(kind, text)
+    return quote(value) if isinstance(value, str) else str(value)

@@ -19,11 +19,16 @@ _LIKE = re.compile(r"(not[_ ])?(i)?(like|contains|startswith|endswith)(?:_op)?")
 _AFFIXES = {"like": ("", ""), "contains": ("%", "%"), "startswith": ("", "%"), "endswith": ("%", "")}
 _MIRRORED = {"<": ">", "<=": ">=", ">": "<", ">=": "<=", "=": "=", "!=": "!=", "is": "is", "is not": "is not"}
 # CURRENT_TIMESTAMP has stored times without a fraction. Such a time sorts directly before its long form.
-_STORED_TIME_COMPARISONS = {
-    "=": "{0} IN ({1}, replace({1}, '.000000', ''))",
-    "!=": "{0} NOT IN ({1}, replace({1}, '.000000', ''))",
-    "<": "{0} < replace({1}, '.000000', '')",
-    ">=": "{0} >= replace({1}, '.000000', '')",
+_SHORT, _LONG = "replace({}, '.000000', '')", "substr({} || '.000000', 1, 26)"
+_TIME_COMPARISONS = {
+    "=": "{0} IN ({long}, {short})",
+    "!=": "{0} NOT IN ({long}, {short})",
+    "<": "{0} < {short}",
+    "<=": "{0} <= {long}",
+    ">": "{0} > {long}",
+    ">=": "{0} >= {short}",
+    "is": "({0} IS {long} OR {0} IS {short})",
+    "is not": "({0} IS NOT {long} AND {0} IS NOT {short})",
 }
 _UNTYPED_ADVICE = "use a timedelta for an interval, and type_coerce() for other raw SQL"
 _TRANSLATED = operators.custom_op("translated")
@@ -31,6 +36,24 @@ _TRANSLATED = operators.custom_op("translated")
 
 def _is_column(element: Any) -> bool:
     return isinstance(unwrap(element), sa.ColumnClause) and not analysis.raw_sql(unwrap(element))
+
+
+def _has_sql_default(column: Any) -> bool:
+    bases = (base for base in getattr(unwrap(column), "base_columns", ()) if isinstance(base, sa.Column))
+    defaults = (default for base in bases for default in (base.server_default, base.default, base.onupdate))
+    return any(isinstance(each, sa.FetchedValue) or getattr(each, "is_clause_element", False) for each in defaults)
+
+
+def _compare_times(left: Any, sign: str, right: Any, a: str, b: str) -> str:
+    """`a` and `b` are the SQL of the operands. Redundant terms let either column's index, or a partial one, apply."""
+    long = b if isinstance(right, sa.BindParameter) else _LONG.format(b)
+    sql = _TIME_COMPARISONS[sign].format(a, long=long, short=_SHORT.format(b))
+    if not _is_column(right):
+        return sql
+    if sign == "=" and not _has_sql_default(left) and not _has_sql_default(right):
+        return f"{a} = {b}"  # SQLite builds no automatic index for IN, so a join of time series would be quadratic
+    mirrored = _TIME_COMPARISONS[_MIRRORED[sign]].format(b, long=_LONG.format(a), short=_SHORT.format(a))
+    return f"({sql} AND {a} {sign} {b})" if sign in ("<", ">", "!=") else f"({sql} AND {mirrored})"
 
 
 def _common_kind(construct: str, *operands: Any) -> str:
@@ -179,10 +202,9 @@ class ExpressionCompiler(ParameterCompiler):
         if isinstance(unwrap(right), sa.Null):
             return f"{self.operand(left, options)} {sign.upper()} NULL"
         if isinstance(left, sa.Tuple) and isinstance(right, sa.Tuple):
-            pairs = [self._comparable(a, sign, b, options) for a, b in zip(left.clauses, right.clauses, strict=True)]
-            return f" {sign.upper()} ".join(f"({', '.join(side)})" for side in zip(*pairs, strict=True))
-        template = f"{{0}} {sign.upper()} {{1}}"
-        if _is_column(right) and not _is_column(left) and kind_of(right) in kinds.TEMPORAL:
+            return self._compare_rows(list(zip(left.clauses, right.clauses, strict=True)), sign, options)
+        is_reversed = not _is_column(left) and (_is_column(right) or (right._from_objects and not left._from_objects))
+        if is_reversed and kind_of(right) in kinds.TEMPORAL:
             return self._compare(right, _MIRRORED[sign], left, options)
         kind = kind_of(left)
         if isinstance(kind, kinds.EnumKind) and sign[0] in "<>" and isinstance(right, sa.BindParameter):
@@ -191,9 +213,18 @@ class ExpressionCompiler(ParameterCompiler):
                 cut = kind.labels.index(label) + (sign in ("<=", ">"))
                 if labels := kind.labels[:cut] if sign[0] == "<" else kind.labels[cut:]:
                     return f"{self.operand(left, options)} IN ({', '.join(map(values.quote, labels))})"
-        if _is_column(left) and not _is_column(right) and kind in kinds.TIMESTAMPS:
-            template = _STORED_TIME_COMPARISONS.get(sign, template)
-        return template.format(*self._comparable(left, sign, right, options))
+        a, b = self._comparable(left, sign, right, options)
+        return _compare_times(left, sign, right, a, b) if kind in kinds.TIMESTAMPS else f"{a} {sign.upper()} {b}"
+
+    def _compare_rows(self, pairs: list[tuple[Any, Any]], sign: str, options: Options) -> str:
+        if sign[0] not in "<>":
+            conjunction = " AND " if sign in ("=", "is") else " OR "
+            return f"({conjunction.join(self._compare(a, sign, b, options) for a, b in pairs)})"
+        left, right = zip(*(self._comparable(a, sign, b, options) for a, b in pairs), strict=True)
+        forms = [(_LONG if "<" in sign else _SHORT) if kind_of(a) in kinds.TIMESTAMPS else "{}" for a, _ in pairs]
+        row = f"({', '.join(forms)})"
+        sides = dict.fromkeys([f"({', '.join(left)})", row.format(*left)])  # the first is for an index
+        return f"({' AND '.join(f'{side} {sign} {row.format(*right)}' for side in sides)})"
 
     def _comparable(self, left: Any, sign: str, right: Any, options: Options) -> list[str]:
         kind = _common_kind("a comparison", left, right)
@@ -205,7 +236,8 @@ class ExpressionCompiler(ParameterCompiler):
 
     def _compared(self, element: Any, kind: str, options: Options) -> str:
         sql = self.operand(element, options, "unknown" if kind_of(element) in kinds.NUMBERS else kind)
-        casts.require_order(kind)
+        if kind not in kinds.ADDRESSES:  # their text is normalized, but has another order
+            casts.require_order(kind)
         return sql
 
     def _in(self, left: Any, negation: str, right: Any, options: Options) -> str:
@@ -215,11 +247,15 @@ class ExpressionCompiler(ParameterCompiler):
         kind = "unknown" if isinstance(left, sa.Tuple) else _common_kind("IN", left, *members)
         is_parsed = kind_of(right) == "literal" and kind not in ("text", "enum", "unknown")
         if is_list and not isinstance(left, sa.Tuple):
-            listed = f"({', '.join(self._compared(member, kind, options) for member in members)})"
+            forms = (_LONG, _SHORT) if kind in kinds.TIMESTAMPS else ("{}",)
+            items = (form.format(self._compared(member, kind, options)) for member in members for form in forms)
+            listed = f"({', '.join(items)})"
         elif self.is_derivable(inner) and (kind in kinds.TIMESTAMPS or is_parsed):
             listed = self.derive(inner, partial(_encode_list, kind), options)
-        elif kind in kinds.TIMESTAMPS and kind_of(right) == "date":
-            kinds.refuse("IN of a timestamp and a subquery of dates", "add a cast")
+        elif kind in kinds.TIMESTAMPS and isinstance(inner, sa.SelectBase):
+            time = casts.convert("_time", kind_of(right), kind)
+            both = f"SELECT iif(column1, {_LONG.format(time)}, {_SHORT.format(time)}) FROM _times, (VALUES (0), (1))"
+            listed = f"(WITH _times(_time) AS {self.as_set(right, options)} {both})"
         else:
             listed = self.as_set(right, options)
         return f"({self._compared(left, kind, options)} {negation}IN {listed})"

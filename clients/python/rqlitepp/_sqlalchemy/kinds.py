@@ -18,6 +18,7 @@ NUMBERS = ("float", "numeric", "integer")
 TIMESTAMPS = ("timestamptz", "timestamp")
 TEMPORAL = (*TIMESTAMPS, "date", "time", "interval", "elapsed")
 JSON = ("json", "jsonb")
+ADDRESSES = ("inet", "cidr", "macaddr", "macaddr8")
 ORDERED = (*NUMBERS, *TEMPORAL, "text", "literal", "boolean", "uuid", "bytea", "enum", "unknown")
 
 _SQLITE = SQLiteDialect()
@@ -26,6 +27,7 @@ _KINDS = {
     postgresql.INTERVAL: "interval",
     postgresql.JSONB: "jsonb",
     postgresql.CITEXT: "citext",
+    **{getattr(postgresql, kind.upper()): kind for kind in ADDRESSES},
     types.JSON: "json",
     types.ARRAY: "array",
     types.Boolean: "boolean",

@@ -2,16 +2,10 @@
 
 import re
 
+from .._compatibility import BRACKETS, as_re2
 from .casts import fail
 from .kinds import refuse
 from .values import quote
-
-_CLASSES = {
-    r"\d": "0-9",
-    r"\w": r"\pL\p{Nd}\p{Nl}_",
-    r"\s": r"\t-\r \x{1680}\x{2000}-\x{2006}\x{2008}-\x{200a}\x{2028}\x{2029}\x{205f}\x{3000}",
-}
-_BRACKETS = r"\[\^?\]?(?:\\.|[^]\\])*\]"
 
 
 def glob_in_sql(sql: str, escape: str) -> str:
@@ -35,23 +29,9 @@ def glob_in_sql(sql: str, escape: str) -> str:
 
 
 def _as_re2(pattern: str, flags: str) -> str:
-    def escaped(token: str) -> str:
-        if token[1].isalnum() and token not in _CLASSES and token[1] not in "Afnrtv":
-            refuse(f"{token} in a regular expression")
-        return _CLASSES.get(token, token)
-
-    def convert(match: re.Match[str]) -> str:
-        token = match[0]
-        if token[0] == "[":  # without the group, RE2 simplifies a|[Aa] to a
-            members = re.sub(r"\\.", lambda inner: escaped(inner[0]), token)
-            return f"({members})"
-        if token.lower() in _CLASSES:
-            return f"[{'^' if token.isupper() else ''}{_CLASSES[token.lower()]}]"
-        return escaped(token)
-
-    if flags not in ("", "i") or re.search(r"\[([:.=])[^]]+\1\]|\(\?(?!:|i\))", pattern):
-        refuse(f"the regular expression {pattern!r}" + (f" with the flags {flags!r}" if flags else ""))
-    return quote(f"(?s{flags})" + re.sub(_BRACKETS + r"|\\.", convert, pattern))
+    if flags not in ("", "i"):
+        refuse(f"a regular expression with the flags {flags!r}")
+    return quote(as_re2(pattern, refuse, ignores_case=flags == "i"))
 
 
 def search(sql: str, pattern: str, flags: str = "") -> str:
@@ -60,7 +40,7 @@ def search(sql: str, pattern: str, flags: str = "") -> str:
 
 def replace_all(sql: str, pattern: str, new: str, flags: str = "") -> str:
     """PostgreSQL prefers the longest match and RE2 the first, so the pattern must leave no choice."""
-    is_simple = re.fullmatch(rf"\^?({_BRACKETS}|\\.|[^][\\|()*+?{{^$])+\+?\$?", pattern)
+    is_simple = re.fullmatch(rf"\^?({BRACKETS}|\\.|[^][\\|()*+?{{^$])+\+?\$?", pattern)
     if "g" not in flags or "\\" in new or not is_simple:
         refuse("regexp_replace() without the flag g, or with groups, alternatives or optional parts")
     return f"regexp_replace({sql}, {_as_re2(pattern, flags.replace('g', ''))}, {quote(new.replace('$', '$$'))})"

@@ -20,8 +20,9 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from .._compatibility import ROUND_DECIMAL, ROUND_FLOAT
 from . import documents, kinds, patterns, times
-from .casts import ROUND_DECIMAL, ROUND_FLOAT, fail, unsupported
+from .casts import fail, unsupported
 from .times import DAY, NOW
 
 Template = str | Callable[..., str]

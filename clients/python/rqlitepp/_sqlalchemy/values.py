@@ -1,8 +1,10 @@
 """Parameters and results as psycopg has them in a session in UTC, in the encodings of SQLAlchemy's SQLite dialect."""
 
+import ipaddress
 import json
 import math
 import re
+import socket
 import uuid
 from collections.abc import Callable
 from datetime import UTC, date, datetime, time, timedelta
@@ -24,6 +26,7 @@ BOOLEANS = {
 }
 UUID_PATTERN = r"(?i)^(?:(?:[0-9a-f]{4}-?){7}[0-9a-f]{4}|\{(?:[0-9a-f]{4}-?){7}[0-9a-f]{4}\})$"
 _EPOCH = datetime.fromisoformat("1970-01-01")
+_CLOCK = r"(?<!\S)([-+]?)(\d+):([0-5]\d)(?::([0-5]\d(?:\.\d+)?))?$"
 _QUANTITY = r"\s*([-+]?\d+(?:\.\d+)?)\s*(week|day|hour|minute|second|millisecond|microsecond)s?\s*"
 
 
@@ -49,9 +52,10 @@ def _time(value: Any) -> str:
 
 def _interval(value: Any) -> str:
     if isinstance(value, str):
-        if re.sub(_QUANTITY, "", value.lower()) or not value:
-            kinds.refuse(f"the interval {value!r}", "use a timedelta")
-        parts = re.findall(_QUANTITY, value.lower())
+        text = re.sub(_CLOCK, r"\1\2 hours \1\3 minutes \g<1>0\4 seconds", value.lower())
+        if value != "0" and (re.sub(_QUANTITY, "", text) or not text):
+            kinds.refuse(f"the interval {value!r}", "use a timedelta, or units from weeks to microseconds")
+        parts = re.findall(_QUANTITY, text)
         value = sum((timedelta(**{unit + "s": float(count)}) for count, unit in parts), timedelta())
     return _timestamp(_EPOCH + value)
 
@@ -60,6 +64,22 @@ def _uuid(value: Any) -> str:
     if not re.fullmatch(UUID_PATTERN, str(value)):
         raise ValueError(value)
     return re.sub("[-{}]", "", str(value)).lower()
+
+
+def _ip_address(value: Any, is_network: bool = False) -> str:
+    """Unlike str(), inet_ntop() prints an embedded IPv4 address as PostgreSQL does."""
+    address = ipaddress.ip_interface(str(value))
+    if re.search(r"%|/.*\.", str(value)) or (is_network and address.ip != address.network.network_address):
+        raise ValueError(value)
+    host = socket.inet_ntop(socket.AF_INET if address.version == 4 else socket.AF_INET6, address.packed)
+    return f"{host}/{address.network.prefixlen}" if is_network or address.network.num_addresses > 1 else host
+
+
+def _mac_address(value: Any, size: int = 6) -> str:
+    data = bytes.fromhex(re.sub("[-:.]", " ", str(value)))
+    if len(data) not in (6, size):
+        raise ValueError(value)
+    return (data if len(data) == size else data[:3] + b"\xff\xfe" + data[3:]).hex(":")
 
 
 def _number(value: Any) -> float:
@@ -77,6 +97,10 @@ _ENCODERS: dict[str, Processor] = {
     "interval": _interval,
     "elapsed": _interval,
     "uuid": _uuid,
+    "inet": _ip_address,
+    "cidr": lambda value: _ip_address(value, is_network=True),
+    "macaddr": _mac_address,
+    "macaddr8": lambda value: _mac_address(value, size=8),
     "integer": lambda value: int(value) if isinstance(value, str) else value,
     "numeric": _number,
     "float": lambda value: float(_number(value)),
@@ -211,9 +235,19 @@ class _Array(_Encoded, types.ARRAY):
         return nullable(lambda _: kinds.refuse("a value of the type array", "declare the column as JSON"))
 
 
+class _Address(_Encoded):
+    def result_processor(self, dialect: Any, coltype: Any) -> Processor | None:
+        return {
+            "inet": nullable(lambda text: ipaddress.ip_interface(text) if "/" in text else ipaddress.ip_address(text)),
+            "cidr": nullable(ipaddress.ip_network),
+        }.get(kinds.of_type(self))
+
+
+_ADDRESS_TYPES = [getattr(postgresql, kind.upper()) for kind in kinds.ADDRESSES]
 COLSPECS = {
     **SQLiteDialect.colspecs,
     **{own: own for own in (sqlite.DATETIME, sqlite.DATE, sqlite.TIME)},  # they can have another storage format
+    **{base: type(base.__name__, (_Address, base), {}) for base in _ADDRESS_TYPES},
     types.DateTime: _DateTime,
     types.Date: _Date,
     types.Time: _Time,

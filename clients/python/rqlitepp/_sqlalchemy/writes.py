@@ -1,4 +1,4 @@
-"""The compiler for compatibility=postgresql. This last layer adds ON CONFLICT and the casts of assigned values."""
+"""The compiler for compatibility=postgresql. This last layer adds USING, ON CONFLICT and casts of assigned values."""
 
 from typing import Any
 
@@ -13,8 +13,14 @@ def _column(table: Any, key: Any) -> Any:
     return table.c.get(key) if isinstance(key, str) else key
 
 
+def _require_writable(column: Any) -> None:
+    if getattr(column, "identity", None) is not None and column.identity.always:
+        raise sa.exc.CompileError(f"cannot assign to {column.name}, an identity column defined as GENERATED ALWAYS")
+
+
 def _assigned(column: Any, value: Any) -> Any:
     """The value, in a cast if the column has another encoding or a scale."""
+    _require_writable(column)
     if column is None or not isinstance(value, sa.ColumnElement):
         return value
     if isinstance(value, sa.BindParameter) and value.type._isnull:  # it will get the type of the column
@@ -75,7 +81,21 @@ class Compiler(QueryCompiler):
     def visit_update(self, update: Any, **options: Any) -> Any:
         return super().visit_update(_with_snapshot(self._with_casts(update, "onupdate")), **options)
 
+    def visit_delete(self, delete: Any, **options: Any) -> Any:
+        return super().visit_delete(delete._generate(), **options)  # a copy, which the next method changes
+
+    def delete_extra_from_clause(self, delete: Any, table: Any, others: Any, hints: Any, **options: Any) -> str:
+        """Moves USING and WHERE into a subquery. Unlike EXISTS, IN can use the indexes of all tables."""
+        sources = ", ".join(self.process(source, **{**options, "asfrom": True}) for source in (table, *others))
+        where = self._generate_delimited_and_list(delete._where_criteria, **options) or "1"
+        delete._where_criteria = ()
+        rowid = self.process(sa.column("_rowid_", _selectable=table))
+        return f"WHERE {rowid} IN (SELECT {rowid} FROM {sources} WHERE {where})"
+
     def returning_clause(self, statement: Any, columns: Any, **options: Any) -> Any:
+        others = self.stack[-1]["correlate_froms"] - {statement.table}
+        if any(others.intersection(column._from_objects) for column in columns):
+            kinds.refuse("RETURNING a column of another table")  # SQLite would take the changed table's column
         self._changed_table = statement.table
         sql = super().returning_clause(statement, columns, **options)
         self._changed_table = None
@@ -91,7 +111,9 @@ class Compiler(QueryCompiler):
         statement, table, defaults = original._generate(), original.table, {}
         for column in table.c:
             default = getattr(column, default_name, None)
-            if getattr(default, "is_clause_element", False) and column.key not in (self.column_keys or ()):
+            if column.key in (self.column_keys or ()):
+                _require_writable(column)
+            elif getattr(default, "is_clause_element", False):
                 value = getattr(column, default_name).arg
                 if (converted := _assigned(column, value)) is not value:
                     defaults[column] = converted
