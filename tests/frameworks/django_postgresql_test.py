@@ -33,6 +33,8 @@ from django_reference import BOTH, ROUNDS, SEED, databases, is_refusal, migrate,
 EXAMPLES = {  # which a short run seldom generates
     "query": [
         "rows.values_list(Greatest(V(Decimal(2)), 'dec'))",
+        "rows.filter(bool=W(Q(text__iexact='a'), 'bool')).values_list('id')",
+        "rows.values_list(LessThan(W(Q(text__startswith='a'), 'bool'), True))",
         "rows.order_by('children__id', 'id').values_list('id')",
         "rows.values_list(Cast('real', IntegerField()), Cast('dec', IntegerField()), Cast('json__b', TextField()))",
         "rows.values_list(Window(Sum(100 / F('int'), filter=Q(int__gt=0))))",

@@ -103,6 +103,8 @@ class SQLCompiler(compiler.SQLCompiler):
             and declared_type(node) == "numeric"
         ):
             result = fill("(CAST({a} AS NUMERIC))", a=result)  # a Decimal is sent as text
+        if isinstance(node, lookups.Lookup):  # as an operand, Django would not enclose (a) = (b)
+            result = fill("{a}", a=result)
         return result[0], list(result[1])
 
     def get_converters(self, selected: Any) -> Any:
