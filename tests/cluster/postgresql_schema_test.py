@@ -206,6 +206,27 @@ def test_generated_defaults_are_encoded_like_imported_values():
                 assert db.execute("SELECT * FROM t").fetchall() == [(at, token)], stack
 
 
+def test_defaults_are_rounded_or_reported():
+    exact = """numeric(5,2) DEFAULT 1.005; numeric(5,2) DEFAULT -1.005; numeric(5) DEFAULT '2.5'; cents;
+        numeric(5,-1) DEFAULT 25; numeric(5,-1) DEFAULT -25; numeric DEFAULT '-1.005'::numeric(5,2);
+        numeric(5,1) DEFAULT '-1.045'::numeric(5,2); numeric(40,30) DEFAULT 1.5; numeric(5,2) DEFAULT 2 * 3;
+        numeric(5,2) DEFAULT 1.005::float8; numeric(5,2)[] DEFAULT '{1.005,NULL}'; numeric(5,2)[] DEFAULT ARRAY[9.995];
+        text DEFAULT 'abc'::varchar(2); varchar(2) DEFAULT 'a   '; time(1) DEFAULT '10:00:00.5'; real DEFAULT 0.1;
+        numeric(5,2) DEFAULT NULL""".split(";")
+    reported = """numeric(5,2) DEFAULT abs(1.005); numeric(5,-1) DEFAULT 2 * 3; time(0) DEFAULT '10:00:00.5';
+        timestamptz(0) DEFAULT now(); timestamptz DEFAULT CURRENT_TIMESTAMP(0); real DEFAULT 0.123456789;
+        numeric(5,-1) GENERATED ALWAYS AS (25) STORED""".split(";")
+    columns = {f"c{i}": definition for i, definition in enumerate(exact + reported)}
+    script = "CREATE DOMAIN cents AS numeric(5,2) DEFAULT 0.125;"
+    script += f"CREATE TABLE t({', '.join(map(' '.join, columns.items()))}); INSERT INTO t DEFAULT VALUES"
+    with opened(dump_of("rounded", script)) as (db, report):
+        db.execute("INSERT INTO t DEFAULT VALUES")
+        for name, definition in columns.items():
+            original, new = db.execute(f"SELECT {name} FROM t")
+            assert definition in reported or new == original, (definition, new, original)
+            assert (f"t.{name}: its expression is not rounded" in report) == (definition in reported), definition
+
+
 def test_values_that_a_stack_cannot_hold_are_reported_or_refused():
     values = "timestamp '1970-01-01 01:00:00.0019' AS at, interval '1 mon' AS term, "
     values += "'a'::char(3) AS code, timestamptz '2024-07-01 10:00Z' AS zoned"
@@ -241,10 +262,16 @@ def test_decimals_that_python_frameworks_misread_are_refused_or_reported():
         assert re.findall(r"t\.(\w+): values that Numeric reads", report) == ["small", "wide"], report
 
 
-def test_a_generated_text_that_can_change_is_reported():
-    dump = dump_of("folded", "CREATE TABLE t(v text, low text GENERATED ALWAYS AS (lower(v)) STORED)")
-    with opened(dump) as (_, report):
+def test_generated_text_and_uniqueness_that_depend_on_case_are_reported():
+    script = """CREATE EXTENSION citext; CREATE DOMAIN mail AS citext;
+        CREATE COLLATION folded (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+        CREATE TABLE t(a citext PRIMARY KEY, b mail, c citext, d text COLLATE folded UNIQUE, e citext,
+          f text COLLATE "C", UNIQUE (f, b), v text, low text GENERATED ALWAYS AS (lower(v)) STORED);
+        CREATE UNIQUE INDEX ON t(c) WHERE e IS NULL; CREATE INDEX ON t(e); CREATE UNIQUE INDEX ON t((e::text))"""
+    with opened(dump_of("caseless", script)) as (_, report):
         assert "t.low: all values were computed again" in report, report
+        rules = report.partition("no longer enforced:")[2].partition("\n\n")[0]
+        assert re.findall(r"t\.(\w): uniqueness", rules) == [*"abcd"], report
 
 
 def test_money_is_exact_after_the_conversion_of_the_manual():

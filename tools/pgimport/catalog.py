@@ -142,7 +142,8 @@ class Catalog:
         base = self._types.get(name, Attribute(Type(name, modifiers=modifiers)))
         if any(token[0] == "[" for token in tokens):
             # The elements of an array of a domain over an array are array literals.
-            return Attribute(Type("text" if base.type.is_array else base.type.name, is_array=True))
+            element = Type("text") if base.type.is_array else base.type
+            return Attribute(Type(element.name, is_array=True, modifiers=element.modifiers))
         return base
 
     def _attribute(self, tokens: list[str]) -> Attribute:

@@ -13,7 +13,7 @@ from .columns import Column, Options
 from .dump import Refusal
 from .stacks import TEMPORAL
 from .syntax import NUMBER, before, elements, split, tokenize, unquoted
-from .values import FLOATS, INTEGERS, literal
+from .values import FLOATS, INTEGERS, literal, rounded
 
 NUMBERS = {*INTEGERS, *FLOATS, "numeric"}
 TEXTS = {"text", "varchar", "char", "citext"}
@@ -28,6 +28,9 @@ TEXT_FUNCTIONS = {
 CLOCK = r"(now|(transaction|statement|clock)_timestamp)\(\)|(CURRENT_TIMESTAMP|LOCALTIMESTAMP)(\(\d\))?|CURRENT_DATE"
 CURRENT_TIME = rf"{CLOCK}|timezone\('utc'::text, ({CLOCK})\)|\(({CLOCK}) AT TIME ZONE 'utc'::text\)"
 RANDOM_UUID = r"(\w+\.)?(gen_random_uuid|uuid_generate_v4|uuidv4|uuid_generate_v7|uuidv7)\(\)"
+NOT_ROUNDED = "its expression is not rounded to the precision of the type"
+DIGITS_OF_CLOCK = 3  # after the second
+DIGITS_OF_FLOAT4 = 6
 
 
 class Untranslatable(Exception):
@@ -90,6 +93,8 @@ class Translator:
             require(text != "CURRENT_DATE" or to.kind == "date")
             if to.kind != "timestamptz" or to.zone:
                 self.cautions.add("the default does not depend on the session's time zone")
+            if any(digits < DIGITS_OF_CLOCK for digits in (*to.modifiers, *map(int, re.findall(r"\d", text)))):
+                self.cautions.add(NOT_ROUNDED)
             return f"({self.options.stack.generators[to.kind]})"
         if to.kind == "array" and tokens[0] == "ARRAY":
             items = [before(item, ["::"]) for item in elements(tokens[1])]
@@ -97,12 +102,17 @@ class Translator:
                 all(len(item) == 1 and re.fullmatch(rf"'(?!(?i:null)')[\w-]+'|{NUMBER}", item[0]) for item in items)
             )
             return self._constant("{" + ",".join(unquoted(item[0]) for item in items) + "}", column)
-        if tokens[0][0] == "'" and self.catalog.type_of(tokens[2:]).kind == to.kind:
-            return self._constant(unquoted(tokens[0]), column)
+        if tokens[0][0] == "'" and (cast := self.catalog.type_of(tokens[2:])).kind == to.kind:
+            return self._constant(self._fitted(unquoted(tokens[0]), cast, is_cast=True), column)
         term = self.term(tokens)
         kind = common_kind([term, Term("", to.kind)])
         require(kind == "integer" or to.kind not in INTEGERS)  # PostgreSQL would round
-        return term.sql if len(tokenize(term.sql)) == 1 else f"({term.sql})"
+        sql = term.sql
+        if to.kind in NUMBERS and re.fullmatch(rf"[-( ]*{NUMBER}\)*|NULL", sql):
+            sql = self._fitted(sql, column.source)
+        elif to.kind == "numeric" and to.modifiers and (term.kind not in INTEGERS or to.modifiers[-1] < 0):
+            self.cautions.add(NOT_ROUNDED)
+        return sql if len(tokenize(sql)) == 1 else f"({sql})"
 
     def term(self, tokens: list[str]) -> Term:
         if tokens[:1] == ["CASE"] and tokens[-1] == "END":
@@ -137,9 +147,21 @@ class Translator:
         self.used.add(unquoted(token))
         return self.columns[unquoted(token)]
 
+    def _fitted(self, text: str, to: Type, is_cast: bool = False) -> str:
+        """A dump has a constant as it was written. PostgreSQL applies the scale or length whenever it uses it."""
+        if to.name == "numeric" and to.modifiers:
+            return re.sub(NUMBER, lambda number: rounded(number[0], to.modifiers[-1]), text)
+        if to.kind in TEMPORAL and to.modifiers and re.search(rf"\.\d{{{to.modifiers[0] + 1}}}", text):
+            self.cautions.add(NOT_ROUNDED)
+        if to.kind == "real" and len(re.sub(r"e.*|\D", "", text).strip("0")) > DIGITS_OF_FLOAT4:
+            self.cautions.add(NOT_ROUNDED)
+        if to.length and (is_cast or not text[to.length :].strip(" ")):
+            return text[: to.length]
+        return text
+
     def _constant(self, text: str, column: Column) -> str:
         try:
-            return literal(column.value(text))
+            return literal(column.value(self._fitted(text, column.source)))
         except Refusal:
             raise Untranslatable from None
 
@@ -148,7 +170,7 @@ class Translator:
             return Term(token, to.kind)
         if token[0] == "'":
             column = Column("", to, self.options.usual_type(to), self.options)
-            return Term(self._constant(unquoted(token), column), to.kind)
+            return Term(self._constant(self._fitted(unquoted(token), to, is_cast=True), column), to.kind)
         term = self._atom(token)
         require(not to.modifiers)
         if to.kind in ("text", "varchar") and term.kind in (*TEXTS, "enum", *INTEGERS):

@@ -10,7 +10,7 @@ from .catalog import Catalog, Index, Table
 from .checks import CheckTranslator
 from .columns import Column, Options
 from .dump import Refusal
-from .expressions import Term, Translator, Untranslatable, require
+from .expressions import NOT_ROUNDED, Term, Translator, Untranslatable, require
 from .report import Danger, Report
 from .syntax import Name, after, before, elements, names_in, quoted, unquoted
 from .validation import objection
@@ -19,6 +19,7 @@ from .values import INTEGERS, literal
 COLLATIONS = {"char": "RTRIM", "citext": "NOCASE"}
 UNICODE_CASE = re.compile(r"\bunicode_(lower|upper)\(")
 ACTIONS = r"( ?ON (UPDATE|DELETE) (CASCADE|RESTRICT|SET NULL|SET DEFAULT))*( ?DEFERRABLE( INITIALLY DEFERRED)?)?"
+ASCII_UNIQUENESS = "uniqueness ignores only the case of ASCII letters; add a unique index on unicode_lower(COLUMN)"
 
 
 def exists(db: sqlite3.Connection, name: str) -> bool:
@@ -213,6 +214,8 @@ class NewTable:
         sql = term.sql
         if column.type.kind == "numeric" and column.type.modifiers:
             sql = f"round({sql}, {column.type.modifiers[-1]})"
+            if column.type.modifiers[-1] < 0:  # which SQLite takes for 0
+                translator.cautions.add(NOT_ROUNDED)
         return (
             f"{quoted(name)} {self._declared(name)} GENERATED ALWAYS AS ({sql}) STORED{self._column_constraints(name)}"
         )
@@ -241,6 +244,7 @@ class NewTable:
                 | ["UNIQUE", group, *_]
             ):
                 self._check_uniqueness(tokens, translator)
+                self._check_equality(group)
                 return ("UNIQUE " if tokens[0] == "UNIQUE" else "PRIMARY KEY ") + self._column_list(group)
             case ["FOREIGN", "KEY", group, "REFERENCES", name, keys, *rest] if path := names_in(name):
                 parent = self.catalog.tables.get(path)
@@ -265,9 +269,21 @@ class NewTable:
         if "DISTINCT" in tokens:
             translator.cautions.add("NULLS NOT DISTINCT was not carried over, so NULL may repeat")
 
+    def _check_equality(self, keys: str) -> None:
+        """Reports the unique columns that accept values which PostgreSQL takes for duplicates."""
+        names = {unquoted(key[0]) for key in elements(keys)}
+        for name in names & self.table.columns.keys():
+            column = self.table.columns[name]
+            if column.type.kind == "citext":
+                self.report.add(Danger.RULES, self.table, name, ASCII_UNIQUENESS)
+            elif column.collation and "pg_catalog" not in column.collation:  # built-in collations are deterministic
+                self.report.add(Danger.RULES, self.table, name, f"uniqueness ignores the collation {column.collation}")
+
     def _index(self, index: Index, translator: Translator) -> str:
         require(len(index.definition) > 1 and unquoted(index.definition[0]) in ("btree", "hash"))
         self._check_uniqueness(index.definition, translator)
+        if index.is_unique:
+            self._check_equality(index.definition[1])
         keys = []
         for tokens in elements(index.definition[1]):
             is_call = len(tokens) > 1 and tokens[1][0] == "("

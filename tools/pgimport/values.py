@@ -6,7 +6,7 @@ import json
 import math
 import re
 from collections.abc import Callable
-from decimal import Decimal
+from decimal import MAX_PREC, ROUND_HALF_UP, Context, Decimal
 
 from .catalog import Type
 from .dump import Refusal
@@ -34,6 +34,12 @@ def from_numeric(text: str) -> int | float:
     if Decimal(repr(float(number))) != number:
         raise NeedsText
     return float(number)
+
+
+def rounded(text: str, scale: int) -> str:
+    """As numeric(p, scale) stores the number. One that already fits keeps its spelling."""
+    number = Context(MAX_PREC, ROUND_HALF_UP).quantize(Decimal(text), Decimal(f"1e{-scale}"))
+    return text if number == Decimal(text) else f"{number:f}"
 
 
 def from_float(text: str) -> float:
