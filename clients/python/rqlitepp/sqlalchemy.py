@@ -21,7 +21,7 @@ from . import _compatibility, _insert_id, _read_committed, _url
 from ._http import Steps
 from ._session import Session
 from ._sqlalchemy import plain, values, writes
-from ._sqlalchemy.ddl import DDLCompiler, TypeCompiler
+from ._sqlalchemy.ddl import RqliteDDLCompiler, TypeCompiler
 from ._streams import StreamTransport
 
 T = TypeVar("T")
@@ -87,7 +87,7 @@ class Dialect(SQLiteDialect):
     execution_ctx_cls = _ExecutionContext
     statement_compiler: type[plain.LockingCompiler] = plain.Compiler
     colspecs = plain.COLSPECS
-    ddl_compiler = DDLCompiler
+    ddl_compiler = RqliteDDLCompiler
     type_compiler_cls = TypeCompiler
     ischema_names = SQLiteDialect.ischema_names | {"JSON_TEXT": SQLiteDialect.ischema_names["JSON"]}
     means_postgresql = False

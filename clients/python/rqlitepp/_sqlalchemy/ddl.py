@@ -56,7 +56,7 @@ class TypeCompiler(SQLiteTypeCompiler):
         return super().visit_unsupported_compilation(element, error, **options)
 
 
-class DDLCompiler(SQLiteDDLCompiler):
+class RqliteDDLCompiler(SQLiteDDLCompiler):
     @functools.cached_property
     def constraint_names(self) -> set[str]:
         """The folded names that are taken in the table."""
