@@ -31,7 +31,7 @@ void Session::for_all_databases(const Json& list, std::string_view done,
 
 void Session::back_up_all(const std::string& directory) {
   if (directory.empty()) return error("please specify a directory for the backups");
-  const auto response = request_databases({.method = "GET", .target = "databases"}, "backup");
+  const auto response = request_databases({.method = "GET", .target = "databases"}, "status");
   if (!response) return;
   const Result<Json> list = Json::parse(response->body);
   if (!list) return error(list.error());
@@ -72,7 +72,7 @@ void Session::run_sync(const std::string& argument) {
     if (sync(client_.database())) print("all writes to this database are restorable\n");
     return;
   }
-  const auto response = request_databases({.method = "GET", .target = "databases"}, "backup");
+  const auto response = request_databases({.method = "GET", .target = "databases"}, "status");
   if (!response) return;
   const Result<Json> list = Json::parse(response->body);
   if (!list) return error(list.error());
