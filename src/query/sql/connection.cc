@@ -5,6 +5,7 @@
 
 #include <engine.h>
 
+#include <array>
 #include <list>
 #include <string>
 #include <unordered_map>
@@ -29,7 +30,7 @@ struct CachedStatement {
   std::size_t tail_at = 0;
   std::size_t bytes = 0;
   std::uint32_t marks = 0;
-  bool foreign_keys = false;  // when it was compiled
+  unsigned variant = 0;  // rq_compile_variant() when it was compiled
   bool on_loan = false;
   bool kept = false;  // in the cache's list
   std::shared_ptr<ColumnPlan> plan;
@@ -46,23 +47,20 @@ struct Connection::Cache {
         memory(options.statement_memory) {}
   ~Cache() { clear(); }
 
-  using ByText = std::unordered_map<std::string_view, CachedStatement*>;
-  ByText& by_text(bool foreign_keys) { return foreign_keys ? with_foreign_keys : without_foreign_keys; }
-
-  CachedStatement* find(std::string_view text, bool foreign_keys) {
-    if (!order.empty() && order.front()->foreign_keys == foreign_keys && order.front()->text == text)
+  CachedStatement* find(std::string_view text, unsigned variant) {
+    if (!order.empty() && order.front()->variant == variant && order.front()->text == text)
       return order.front()->on_loan ? nullptr : order.front();
-    const auto found = by_text(foreign_keys).find(text);
-    if (found == by_text(foreign_keys).end() || found->second->on_loan) return nullptr;
+    const auto found = by_text[variant].find(text);
+    if (found == by_text[variant].end() || found->second->on_loan) return nullptr;
     order.splice(order.begin(), order, found->second->place);
     return found->second;
   }
   void keep(CachedStatement* entry) {
-    if (count_max == 0 || entry->bytes > bytes_max || by_text(entry->foreign_keys).contains(entry->text)) return;
+    if (count_max == 0 || entry->bytes > bytes_max || by_text[entry->variant].contains(entry->text)) return;
     order.push_front(entry);
     entry->place = order.begin();
     entry->kept = true;
-    by_text(entry->foreign_keys).emplace(entry->text, entry);
+    by_text[entry->variant].emplace(entry->text, entry);
     count(entry->bytes);
     for (auto oldest = order.end(); oldest != order.begin() && is_full();) {
       --oldest;
@@ -74,7 +72,7 @@ struct Connection::Cache {
     }
   }
   void drop(CachedStatement* entry) {
-    by_text(entry->foreign_keys).erase(entry->text);
+    by_text[entry->variant].erase(entry->text);
     order.erase(entry->place);
     count(0 - entry->bytes);
     entry->kept = false;
@@ -99,7 +97,7 @@ struct Connection::Cache {
   const std::size_t count_max, bytes_max;
   const std::shared_ptr<StatementMemory> memory;
   std::list<CachedStatement*> order;
-  ByText with_foreign_keys, without_foreign_keys;  // see rq_switch_foreign_keys()
+  std::array<std::unordered_map<std::string_view, CachedStatement*>, RQ_COMPILE_VARIANTS> by_text;
   std::size_t bytes = 0;
 };
 
@@ -247,9 +245,9 @@ Result<Statement> Connection::prepare(std::string_view sql, Reuse reuse) {
     reuse = Reuse::Fresh;
   else
     sql = sql.substr(0, sql.find('\0'));
-  const bool foreign_keys = (rq_cascade_settings(db_) & RQ_FOREIGN_KEYS) != 0;
+  const unsigned variant = rq_compile_variant(db_);
   if (reuse == Reuse::Cached) {
-    if (CachedStatement* cached = cache_->find(sql, foreign_keys)) {
+    if (CachedStatement* cached = cache_->find(sql, variant)) {
       cached->on_loan = true;
       out.entry_ = cached;
       out.handle_ = cached->handle;
@@ -280,7 +278,7 @@ Result<Statement> Connection::prepare(std::string_view sql, Reuse reuse) {
   if (compiled && !compiled->empty() && reuse == Reuse::Cached) {
     CachedStatement* const entry = compiled->entry_;
     entry->text = sql;
-    entry->foreign_keys = foreign_keys;
+    entry->variant = variant;
     const int program_bytes = sqlite3_stmt_status(entry->handle, SQLITE_STMTSTATUS_MEMUSED, 0);
     entry->bytes = sql.size() + static_cast<std::size_t>(program_bytes);
     cache_->keep(entry);

@@ -183,6 +183,7 @@ static int name_columns_charged(Parse* parse, Table* view) {
 
 /* It also caches the trigger that implements the action of a foreign key. */
 static Trigger* fkActionTrigger(Parse* parse, Table* table, FKey* key, ExprList* changes) {
+  if (parse->db->row_hooks != 0 && parse->db->row_hooks->mode == RQ_ROWS_APPLY) return 0; /* not a cached one either */
   sqlite3* const db = charges.db;
   charges.db = 0;
   Trigger* const trigger = original_fkActionTrigger(parse, table, key, changes);

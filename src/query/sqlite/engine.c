@@ -14,6 +14,8 @@ struct WhereClause;
 struct WhereLoop;
 struct sqlite3;
 struct sqlite3_api_routines;
+struct sqlite3_context;
+struct sqlite3_value;
 
 static void draw_rowid(int bytes, void* out);
 static void draw_name(int bytes, void* out);
@@ -22,6 +24,12 @@ static int place_of_name(int* names, const char* name, int bytes);
 static int parse_depth(const struct Parse* parse);
 static void check_schema(struct Parse* parse, int pragma, const char* schema);
 static int check_read(struct Vdbe* vdbe, const struct VdbeOp* op);
+static int choose_rowid(struct Vdbe* vdbe, const struct VdbeOp* op);
+static int report_key_probe(struct Vdbe* vdbe, const struct VdbeOp* op);
+static void report_rowid_probe(struct Vdbe* vdbe, const struct VdbeOp* op);
+static void report_returned_row(struct Vdbe* vdbe, const struct VdbeOp* op);
+static int add_row_keys(struct Parse* parse, struct Select* select);
+static void filter_row(struct sqlite3_context* context, int count, struct sqlite3_value** values);
 static const struct Table* hidden_table(struct sqlite3* db);
 static int omit_own_table(struct Parse* parse, struct Select* select);
 static const struct sqlite3_api_routines* api_of_extensions(const struct sqlite3_api_routines* api);
@@ -104,6 +112,7 @@ static float with_nan_of_x86(float result, float x, float y) {
 #include "searches.inc"
 #include "read_locks.inc"
 #include "writeback.inc"
+#include "row_locks.inc"
 
 static void take_the_place(const char* name, int arguments, void (*ours)(sqlite3_context*, int, sqlite3_value**)) {
   FuncDef* function = original_sqlite3FunctionSearch(SQLITE_FUNC_HASH(name[0], sqlite3Strlen30(name)), name);

@@ -26,7 +26,8 @@
 ** 14. Our own table must not appear in lists of tables.
 ** 15. The authorizer does not report every table that a statement reads.
 ** 16. A statement whose plan may depend on a variable is compiled again after each sqlite3_clear_bindings().
-** 17. A sync of many megabytes delays the syncs of the Raft log on the same disk. */
+** 17. A sync of many megabytes delays the syncs of the Raft log on the same disk.
+** 18. Row locks need the keys that a statement probes and the rows that it returns, and choose its rowids. */
 #ifndef RQ_SQLITE_ENGINE_H
 #define RQ_SQLITE_ENGINE_H
 
@@ -217,6 +218,43 @@ const rq_read_policy* rq_restrict_reads(const rq_read_policy* policy);
 /* The tables that a statement, which has just been compiled, or its triggers can open for reading, other than for
  * AUTOINCREMENT. */
 void rq_each_read_table(sqlite3_stmt* statement, void (*see)(void* context, const char* table), void* context);
+
+/* Row locks (row_locks.inc). A statement may run only in the mode in which it was compiled. */
+enum {
+  RQ_ROWS_APPLY = 1, /* repeats a row change: foreign keys are deferred, and have no actions */
+  RQ_ROWS_WRITE,
+  RQ_ROWS_LOCK, /* a query reports the rows that it returns */
+  RQ_ROWS_SKIP  /* the same, and it omits those that are not available */
+};
+typedef void (*rq_preupdate)(void*, sqlite3*, int, const char*, const char*, sqlite3_int64, sqlite3_int64);
+/* `root` is the root page of a table or index. Lists of values are read with rq_value_at(). In the first two modes, the
+** functions may be null. */
+typedef struct rq_row_hooks {
+  int mode;
+  void* context;
+  /* `lowest` is SQLite's choice. If the result is lower and in use, a second call must return at least that. */
+  sqlite3_int64 (*rowid)(void* context, unsigned root, sqlite3_int64 lowest, int was_taken);
+  rq_preupdate changing; /* replaces the connection's hook */
+  /* A check of uniqueness has found this rowid or index entry, or has not found this key. */
+  void (*found)(void* context, unsigned root, sqlite3_value* entry, int count);
+  void (*absent)(void* context, unsigned root, sqlite3_value* key, int count);
+  /* For each table: its alias, its root, and its rowid or else the columns of its primary key. */
+  void (*returned)(void* context, sqlite3_value* keys, int count);
+  int (*is_available)(void* context, sqlite3_value* keys, int count);
+  void (*unsupported)(void* context); /* the query's rows are not those of tables, so it fails to compile */
+  /* Private. */
+  sqlite3_uint64 saved_flags;
+  rq_preupdate saved_hook;
+  void* saved_context;
+} rq_row_hooks;
+void rq_begin_row_hooks(sqlite3* db, rq_row_hooks* hooks);
+void rq_end_row_hooks(sqlite3* db);
+/* Identifies that mode and the setting of rq_switch_foreign_keys(), for caches of statements. */
+#define RQ_COMPILE_VARIANTS (2 * RQ_ROWS_SKIP + 2)
+unsigned rq_compile_variant(sqlite3* db);
+sqlite3_value* rq_value_at(sqlite3_value* values, int index);
+unsigned rq_changed_root(sqlite3* db);                      /* within a preupdate hook */
+int rq_is_deferred(sqlite3* db, const char* table, int id); /* a key that PRAGMA foreign_key_list has just shown */
 
 /* Entries of the log from before points 7 and 8 know no mathematical functions, rank by the logarithm of the
 ** machine's library, and are compiled however long it takes: on, for the statements of this thread. */
