@@ -256,6 +256,17 @@ def test_a_directory_of_feature_version_18():
             assert node.rows("SELECT v FROM t") == [[2 << 20], ["last"], ["new"]]
 
 
+def test_a_directory_of_feature_version_19():
+    """In its log, PRAGMA row_locks is unknown, and so neither fails its transaction nor has an effect."""
+    for power_cut in (False, True):
+        with Cluster(1) as c:
+            node = open_old(c, "23b9bbb", power_cut)
+            wait_for(lambda: proof(c)["apply_rules"] > 19, "the current feature version")
+            assert node.rows("SELECT v FROM t") == [["old"]] and node.rows("PRAGMA row_locks") == [[0]]
+            node.execute("PRAGMA row_locks=ON")
+            assert node.rows("PRAGMA row_locks") == [[1]]
+
+
 def test_a_directory_of_feature_version_12():
     """In its log, the idempotency record of a transaction still has no rowid."""
     for power_cut in (False, True):

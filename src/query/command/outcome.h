@@ -98,6 +98,7 @@ struct Outcome {
   std::string warning;           // shown beside the results
   WriteEffect error_effect = WriteEffect::Unknown;  // of a request with `error`
   std::int64_t wall_ms = 0;  // what `now` was in an interactive transaction with pb::Session::seed; 0: nothing ran
+  std::string row_choices = {};  // in the same case: pb::RowChoices
   bool rolled_back = false;  // the request is one transaction, or left one open, and that was rolled back
 };
 

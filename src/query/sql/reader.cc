@@ -98,6 +98,7 @@ Result<std::unique_ptr<Connection>> Reader::connect() {
       RQ_CHECK(connection->run(("PRAGMA max_page_count=" + std::to_string(pages)).c_str()));
     }
     settings_version_ = version;
+    row_locks_ = settings.row_locks;
   }
   RQ_CHECK(connection->run("PRAGMA query_only=1"));
   connection->set_authorizer(this);
@@ -133,6 +134,8 @@ int Reader::authorize(Connection& connection, int action, const char* first, con
                    ? SQLITE_IGNORE
                    : SQLITE_OK;
       }
+      if (first != nullptr && second == nullptr && same_name(first, kRowLocksPragma))
+        return connection.answer_with(row_locks_query(row_locks_)), SQLITE_IGNORE;
       if (first != nullptr && second != nullptr) {
         if (auto answer = tuning_answer(first, second))
           return connection.answer_with(*std::move(answer)), SQLITE_IGNORE;

@@ -17,7 +17,11 @@ struct ConnectionSettings {
   std::int64_t max_page_count = 0xfffffffe;
   std::uint64_t quota = 0;       // in bytes; 0: none
   std::uint32_t extensions = 0;  // the ID of the set that connections load (sql/extensions.h)
+  bool row_locks = false;
 };
+
+inline constexpr const char* kRowLocksPragma = "row_locks";
+inline std::string row_locks_query(bool on) { return on ? "SELECT 1 AS row_locks" : "SELECT 0 AS row_locks"; }
 
 // The lower of `max_page_count` and the pages that fit into `quota` (0: none). At least 1.
 inline std::int64_t page_limit(std::int64_t max_page_count, std::uint64_t quota, std::int64_t page_bytes) {

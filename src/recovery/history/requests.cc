@@ -62,14 +62,23 @@ std::string literal(const command::ParameterView& value) {
   return out;
 }
 
+// Leaves the statements as the client has sent them.
 Result<> expand_parts(pb::Request& request) {
-  if (request.unit().parts().empty()) return {};
+  if (!request.has_unit()) return {};
   google::protobuf::RepeatedPtrField<pb::Statement> all;
+  const auto add = [&all](const pb::Request& part) {
+    const auto& steps = part.unit().steps();
+    for (int i = 0; i < part.statements_size(); ++i) {
+      const bool is_row_change = i < steps.size() && steps[i].is_row_change();
+      if (!is_row_change || steps[i].has_original())
+        *all.Add() = is_row_change ? steps[i].original() : part.statements(i);
+    }
+  };
   for (const std::string& bytes : request.unit().parts()) {
     RQ_TRY(const pb::Request part, command::decompress_part(bytes));
-    all.MergeFrom(part.statements());
+    add(part);
   }
-  all.MergeFrom(request.statements());
+  add(request);
   request.mutable_statements()->Swap(&all);
   return {};
 }

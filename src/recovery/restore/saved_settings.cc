@@ -15,8 +15,9 @@ bool is_setting(std::string_view item) {
   if (equals == std::string_view::npos) return false;
   const std::string_view value = item.substr(equals + 1);
   const bool is_number = !value.empty() && value.find_first_not_of("0123456789") == std::string_view::npos;
+  const std::string_view name = item.substr(0, equals);
   return (is_number || value == "fast") &&
-         executor::pragma_rule(item.substr(0, equals)).writing == executor::Writing::Setting;
+         (name == sql::kRowLocksPragma || executor::pragma_rule(name).writing == executor::Writing::Setting);
 }
 
 }  // namespace
@@ -25,6 +26,7 @@ std::string settings_label(const ledger::Registers& registers) {
   std::string label;
   const auto add = [&label](const std::string& item) { label += (label.empty() ? "" : ",") + item; };
   if (executor::case_sensitive_like(registers)) add(std::string(executor::kCaseSensitiveLike) + "=1");
+  if (executor::row_locks(registers)) add(std::string(sql::kRowLocksPragma) + "=1");
   executor::for_each_difference({}, registers, [&add](const std::string& sql) { add(sql.substr(kPragma.size())); });
   return label;
 }

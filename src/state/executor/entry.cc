@@ -9,6 +9,7 @@
 #include "command/unit.h"
 #include "executor/once_record.h"
 #include "executor/schema_check.h"
+#include "executor/row_hooks.h"
 #include "executor/settings.h"
 #include "executor/sql_executor.h"
 #include "ledger/effect.h"
@@ -30,8 +31,7 @@ Result<> SqlExecutor::run_entry(const raft::Group& group, Work todo, SupervisedR
   next.index = group.index;
   next.term = group.term;
   if (!supervised.stops().empty()) ++next.stopped_entries;
-  shim_->set_time(group.wall_ms);
-  writer_->random().set_seed(group.seed);
+  set_context(group.wall_ms, group.seed);
   if (todo == Work::Load) return run_load(next, group.wall_ms);
   RQ_CHECK(measure_records());
   const Writer::Draws draws(*writer_);
@@ -208,9 +208,16 @@ Result<bool> SqlExecutor::run_request(const raft::Group& group, EntryRun& run, s
   const Answer answer = listens(group, place) ? (stored ? Answer::Store : Answer::Render)
                                               : (stored ? Answer::StoreOnly : Answer::Discard);
   const bool unit = request.has_unit() && apply_rules(position_.registers) >= kTransactions;
+  std::optional<TrialRowids> trial;
+  if (request.has_trial()) {
+    trial.emplace(writer_->connection(), request.trial());
+    set_context(request.trial().wall_ms(), request.trial().seed());
+  }
   Result<RequestRun::End> end = request.load() ? run_load_text(run, number, request, outcome, answer)
                                 : unit         ? run_unit(group, run, place)
                                                : RequestRun(run, number, request, outcome, answer).run();
+  if (trial) set_context(group.wall_ms, group.seed);
+  trial.reset();
   if (end && *end == RequestRun::End::Lost) {
     // in the view nothing rolled it back
     if (unit) run.refused[number] = {.code = SQLITE_BUSY, .message = command::kRefused};
@@ -226,6 +233,11 @@ Result<bool> SqlExecutor::run_request(const raft::Group& group, EntryRun& run, s
   RQ_CHECK(end);
   if (timed) outcome.elapsed = options_.clock->now() - start;
   return true;
+}
+
+void SqlExecutor::set_context(std::int64_t wall_ms, std::string_view seed) {
+  shim_->set_time(wall_ms);
+  writer_->random().set_seed(seed);
 }
 
 // A transaction over several requests, which has run in a private view, or the question what became of it. Within a
@@ -260,8 +272,7 @@ Result<RequestRun::End> SqlExecutor::run_unit(const raft::Group& group, EntryRun
   // For a session that has lost the response to its COMMIT: a concurrent transaction had no final rowid until then.
   if (end && outcome.error.empty() && apply_rules(before) >= kRecordedRowids)
     outcome.results = changes_text(writer_->last_insert_rowid(), writer_->changes());
-  shim_->set_time(group.wall_ms);
-  writer_->random().set_seed(group.seed);
+  set_context(group.wall_ms, group.seed);
   writer_->set_counters(before.last_insert_rowid, before.changes, before.total_changes);
   if (outcome.error == command::kRefused) {
     units_refused_.fetch_add(1, std::memory_order_relaxed);

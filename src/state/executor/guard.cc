@@ -141,7 +141,8 @@ int Guard::pragma(sql::Connection& connection, const char* name, const char* val
   // SpatiaLite looks for "main" there. An extension that stored the path would not be deterministic, as it claims.
   if (!value && sql::same_name(text(name), "database_list") && connection.additions().function_sql().stepping())
     return SQLITE_OK;
-  const PragmaRule rule = pragma_rule(text(name));
+  const bool is_row_locks = rules_ >= kRowLocks && sql::same_name(text(name), sql::kRowLocksPragma);
+  const PragmaRule rule = is_row_locks ? PragmaRule{.writing = Writing::Setting} : pragma_rule(text(name));
   const bool stored = inside_ || storing_;
   connection.mark(kPragma);
   // Actions: they do something without a value, too.
@@ -149,6 +150,7 @@ int Guard::pragma(sql::Connection& connection, const char* name, const char* val
   if (!value && !acts) {
     if (rule.reading == Reading::Refused) connection.refuse(sql::why_refused(text(name)));
     if (rule.reading == Reading::Refused || (stored && rule.reading == Reading::Local)) return SQLITE_DENY;
+    if (is_row_locks) return connection.answer_with(sql::row_locks_query(row_locks_)) ? SQLITE_IGNORE : SQLITE_DENY;
     if (private_view_ && sql::same_name(text(name), "journal_mode"))
       return connection.answer_with("SELECT 'wal' AS journal_mode") ? SQLITE_IGNORE : SQLITE_DENY;
     if (private_view_ && sql::same_name(text(name), "database_list"))

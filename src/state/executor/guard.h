@@ -38,6 +38,7 @@ class Guard final : public sql::Authorizer {
                 const char* trigger) override;
 
   void set_rules(std::uint32_t rules) { rules_ = rules; }  // settings.h
+  void set_row_locks(bool on) { row_locks_ = on; }
   void set_private_view() { private_view_ = true; }        // PRAGMAs don't show what it is made of
 
   // Of the statement compiled last, when it has the mark.
@@ -119,6 +120,7 @@ class Guard final : public sql::Authorizer {
   bool statistics_ = false;
   bool private_view_ = false;
   std::uint32_t rules_ = 1;
+  bool row_locks_ = false;
   Control control_;
   Pragma pragma_;
   std::string created_, altered_;

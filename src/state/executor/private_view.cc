@@ -132,6 +132,10 @@ class SqlPrivateView final : public PrivateView {
   std::size_t text_bytes() const override { return text_bytes_; }
   sql::TableUse uses_of(const pb::Request& request) override { return uses_->of(request); }
   sql::Connection& connection() override { return writer_->connection(); }
+  Writer& writer() override { return *writer_; }
+  UnitSteps& steps() override { return steps_; }
+  Layout layout() const override { return {made_for_.schema, made_for_.file_generation, schema_}; }
+  Result<bool> run_trial(const pb::Request& request, const Limits& limits) override;
 
  private:
   using Past = Transcript::Text;
@@ -319,6 +323,19 @@ Result<PrivateView::Ran> SqlPrivateView::run(Past& past, EntryRun& entry) {
   past.after = counters_of(*writer_);
   ran.more = steps_.more();
   return ran;
+}
+
+Result<bool> SqlPrivateView::run_trial(const pb::Request& request, const Limits& limits) {
+  EntryRun entry{*writer_, *options_.clock, options_.steps_max, limits.cancellation, options_.encoders};
+  entry.deadline = limits.deadline;
+  const Writer::Draws draws(*writer_);
+  writer_->set_time(request.trial().wall_ms());
+  writer_->random().set_seed(request.trial().seed());
+  const sql::HeapMeter meter(request);
+  command::Outcome outcome;
+  RequestRun trial(entry, 0, request, outcome, RequestRun::Answer::Discard);
+  RQ_TRY(const RequestRun::End end, trial.run());
+  return end == RequestRun::End::Done && trial.timed_out() == 0;
 }
 
 PrivateView::Went SqlPrivateView::went(const command::Outcome& outcome) const {

@@ -36,6 +36,9 @@
 
 namespace rq::executor {
 
+class UnitSteps;
+class Writer;
+
 class PrivateView {
  public:
   struct Options {
@@ -162,6 +165,19 @@ class PrivateView {
   virtual sql::TableUse uses_of(const pb::Request& request) = 0;
   // Shows the schema as the transaction sees it. Only between begin() and end().
   virtual sql::Connection& connection() = 0;
+
+  // For row locks (row_log.h).
+  virtual Writer& writer() = 0;
+  virtual UnitSteps& steps() = 0;
+  struct Layout {  // changes with the schema, and with its root pages
+    std::int64_t schema_version = 0;
+    std::uint64_t file_generation = 0, schema = 0;
+    bool operator==(const Layout&) const = default;
+  };
+  virtual Layout layout() const = 0;
+  // Runs a single write with a pb::Trial as the log would, without a response. False: it was stopped, or rolled back
+  // the view. Only end() may change the view afterward.
+  virtual Result<bool> run_trial(const pb::Request& request, const Limits& limits) = 0;
 };
 
 }  // namespace rq::executor

@@ -18,6 +18,7 @@
 #include "command/unit.h"
 #include "command/unit_parts.h"
 #include "executor/once.h"
+#include "executor/row_hooks.h"
 #include "executor/settings.h"
 #include "executor/supervised_run.h"
 #include "sql/additions.h"
@@ -106,7 +107,7 @@ Result<RequestRun::End> RequestRun::run() {
   if (open_ == nullptr) writer_.discard_temporary();  // an earlier feature version may have left state there
   const Guard::Storing storing(writer_.guard(), stored_);
   const bool whole = request_.transaction() && !is_query();
-  const ledger::Registers settings = writer_.settings();
+  ledger::Registers settings = writer_.settings();
   const bool session = session_ && open_ == nullptr;
   const command::Counters of_cluster = counters_of(writer_);
   if (session) set_counters(writer_, command::counters_in(request_.session().counters()));
@@ -132,6 +133,7 @@ Result<RequestRun::End> RequestRun::run() {
     outcome_.counters = counters_of(writer_);
     set_counters(writer_, of_cluster);
   }
+  set_row_locks(settings, row_locks(writer_.settings()));
   if (apply_rules(settings) >= kScopedSettings && !settings_kept_) writer_.restore_settings(settings);
   // For OnceTable::add(). The start of a result never spills, so this reads from memory.
   if (stored_ && command::results_size(outcome_) <= entry_.stored_bytes_max)
@@ -168,11 +170,9 @@ Result<RequestRun::Went> RequestRun::run_statements(const pb::Request& list, boo
     } else if (answer_if_stopped(text)) {
       failed = true;
     } else {
-      if (unit_) begin_step(list.unit().steps(i));
-      RQ_TRY(const Went went, run_text(text));
+      RQ_TRY(const Went went, unit_ ? run_step(text, list.unit().steps(i)) : run_text(text));
       if (went == Went::Lost) return went;
       failed = went == Went::Failed;
-      if (unit_) failed = !is_as_seen(list.unit().steps(i), failed);
     }
     if (failed)
       unsettled_ = {command::end_of(outcome_), 0};
@@ -864,6 +864,7 @@ Result<> RequestRun::set(const Guard::Pragma& pragma, bool last) {
     if (!done) return judge(writer_.connection().last_code());
     return {};
   }
+  if (sql::same_name(pragma.name, sql::kRowLocksPragma)) return switch_row_locks(pragma.value);
   const bool within = transaction_ != Transaction::None;
   if (sql::same_name(pragma.name, "defer_foreign_keys")) {
     // Alone it would end with its own commit.
@@ -890,6 +891,17 @@ Result<> RequestRun::set(const Guard::Pragma& pragma, bool last) {
   return {};
 }
 
+Result<> RequestRun::switch_row_locks(std::string_view value) {
+  const std::optional<bool> on = row_locks_value(value);
+  if (!on) return sql_error("row_locks must be ON or OFF");
+  if (transaction_ != Transaction::None || request_.load())
+    return sql_error("cannot change row_locks within a transaction or a load");
+  ledger::Registers settings = writer_.settings();
+  if (!entry_.dry) set_row_locks(settings, *on);
+  writer_.restore_settings(settings);
+  return {};
+}
+
 // SQLite returns the new value of some settings. Only the node with the client runs this, so it must not fail.
 void RequestRun::show_setting(std::string_view name) {
   static constexpr std::string_view kShown[] = {"analysis_limit", "max_page_count", "secure_delete"};
@@ -908,10 +920,11 @@ void RequestRun::show_setting(std::string_view name) {
 void RequestRun::begin_random(std::uint32_t piece) {
   if (open_ != nullptr) return open_->begin_statement(writer_, piece);
   if (unit_) return writer_.random().begin(0, 0, 0);
-  writer_.random().begin(proposal_, number_, piece);
+  writer_.random().begin(request_.has_trial() ? 0 : proposal_, number_, piece);
 }
 
-void RequestRun::begin_step(const pb::Unit::Step& step) {
+// It fails if it does not do what it did in the view.
+Result<RequestRun::Went> RequestRun::run_step(const std::string& text, const pb::Unit::Step& step) {
   if (step.reloads_schema() && apply_rules(writer_.settings()) >= kSchemaReloads) {
     rq_reload_schema(writer_.connection().handle());
     entry_.statistics = true;
@@ -919,10 +932,14 @@ void RequestRun::begin_step(const pb::Unit::Step& step) {
   writer_.set_time(step.wall_ms());
   writer_.random().set_seed(step.seed());
   writer_.set_counters(step.before().last_insert_rowid(), step.before().changes(), step.before().total_changes());
-}
-
-bool RequestRun::is_as_seen(const pb::Unit::Step& step, bool failed) const {
-  return failed == step.fails() && counters_of(writer_) == command::counters_in(step.after());
+  std::optional<RowHooks> hooks;
+  if (step.is_row_change()) hooks.emplace(writer_.connection(), rq_row_hooks{.mode = RQ_ROWS_APPLY});
+  RQ_TRY(const Went went, run_text(text));
+  if (went == Went::Lost) return went;
+  const command::Counters after = command::counters_in(step.after());
+  const bool is_as_seen = hooks ? writer_.changes() == 1 : counters_of(writer_) == after;
+  if (hooks) set_counters(writer_, after);
+  return is_as_seen && (went == Went::Failed) == step.fails() ? Went::Well : Went::Failed;
 }
 
 void RequestRun::remember(const Piece& piece, std::string_view rest, const sql::ParameterFeed& feed, int first_place,

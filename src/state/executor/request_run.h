@@ -124,8 +124,7 @@ class RequestRun {
   Result<> execute_alone(Piece& piece);
   Result<> execute_in_savepoint(Piece& piece);
   void begin_random(std::uint32_t piece);
-  void begin_step(const pb::Unit::Step& step);
-  bool is_as_seen(const pb::Unit::Step& step, bool failed) const;
+  Result<Went> run_step(const std::string& text, const pb::Unit::Step& step);
   void remember(const Piece& piece, std::string_view rest, const sql::ParameterFeed& feed, int first_place,
                 bool failed);
   Result<> step(Piece& piece);
@@ -142,6 +141,7 @@ class RequestRun {
   Result<> to_savepoint(const std::string& name, bool roll_back);
   Result<> set(const Guard::Pragma& pragma, bool last);
   void show_setting(std::string_view name);
+  Result<> switch_row_locks(std::string_view value);
   bool alone(bool last) const;
   Result<> begin_user_transaction();
   Result<> end_user_transaction(bool keep);

@@ -109,7 +109,8 @@ constexpr std::uint64_t kQuotaUnit = 4096, kQuotaUnitsMax = 0xffffffff;
 constexpr std::uint64_t kQuotaLowBit = 15, kQuotaLowBits = 17, kQuotaHighBit = 49;
 constexpr std::uint64_t kQuotaLowMask = (std::uint64_t{1} << kQuotaLowBits) - 1;
 constexpr std::uint64_t kQuotaMask = kQuotaLowMask << kQuotaLowBit | ~std::uint64_t{0} << kQuotaHighBit;
-static_assert(kSwitchCount <= kQuotaLowBit && kQuotaLowBit + kQuotaLowBits <= kSecureDeleteBit &&
+constexpr std::uint64_t kRowLocksBit = kQuotaLowBit - 1;
+static_assert(kSwitchCount <= kRowLocksBit && kQuotaLowBit + kQuotaLowBits <= kSecureDeleteBit &&
               ledger::kCaptureBit < kQuotaHighBit);
 
 std::optional<std::int64_t> integer(std::string_view value) {
@@ -165,6 +166,18 @@ void set_captured(Registers& registers, bool on) {
   registers.settings = on ? registers.settings | kBit : registers.settings & ~kBit;
 }
 
+bool row_locks(const Registers& registers) { return (registers.settings >> kRowLocksBit & 1) != 0; }
+
+void set_row_locks(Registers& registers, bool on) {
+  if (row_locks(registers) != on) registers.settings ^= std::uint64_t{1} << kRowLocksBit;
+}
+
+std::optional<bool> row_locks_value(std::string_view value) {
+  for (const char* word : {"on", "off", "true", "false", "yes", "no", "1", "0"})
+    if (sql::same_name(value, word)) return pragma_truth(value);
+  return std::nullopt;
+}
+
 std::uint32_t load_count(const Registers& registers) {
   return static_cast<std::uint32_t>((registers.settings & kLoadCountMask) >> kLoadCountBit);
 }
@@ -217,7 +230,8 @@ sql::ConnectionSettings connection_settings(const Registers& registers) {
   sql::ConnectionSettings settings{.case_sensitive_like = case_sensitive_like(registers),
                                    .foreign_keys = foreign_keys(registers),
                                    .quota = quota(registers),
-                                   .extensions = registers.extensions};
+                                   .extensions = registers.extensions,
+                                   .row_locks = row_locks(registers)};
   if (registers.max_page_count != 0) settings.max_page_count = registers.max_page_count;
   for_each_difference({}, registers, [&](const std::string& text) { settings.pragmas.append(text).append(";"); });
   return settings;

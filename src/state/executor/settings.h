@@ -74,7 +74,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //  17: conditional loads; all members accept membership changes above 64 KiB.
 //  18: pb::GroupEntry.held; pb::Unit.Step.reloads_schema; the sessions of all members know READ COMMITTED.
 //  19: sql::dialect_functions().
-inline constexpr std::uint32_t kNewestApplyRules = 19;
+//  20: PRAGMA row_locks; pb::Unit.Step.is_row_change; pb::Request.trial.
+inline constexpr std::uint32_t kNewestApplyRules = 20;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -121,6 +122,12 @@ inline constexpr std::uint32_t kLargeAttachments = 17;     // the first whose me
 inline constexpr std::uint32_t kHeldEntries = 18;          // the first whose entries can be logged as held
 inline constexpr std::uint32_t kSchemaReloads = 18;        // the first that knows pb::Unit.Step.reloads_schema
 inline constexpr std::uint32_t kDialectFunctions = 19;     // the first with sql::dialect_functions()
+inline constexpr std::uint32_t kRowLocks = 20;             // the first with PRAGMA row_locks
+
+// Unlike the other settings, it is the database's whichever request sets it.
+bool row_locks(const ledger::Registers& registers);
+void set_row_locks(ledger::Registers& registers, bool on);
+std::optional<bool> row_locks_value(std::string_view value);  // nullopt: it is not a truth value
 
 // How often an image has replaced the database, as by a load or a rewind, modulo kLoadCounts.
 inline constexpr std::uint32_t kLoadCounts = 64;

@@ -134,6 +134,7 @@ class SqlExecutor final : public Executor {
   Result<> await_release(Index index, SupervisedRun& supervised);
   Result<RequestRun::End> run_load_text(EntryRun& run, std::uint32_t number, const pb::Request& request,
                                         command::Outcome& outcome, RequestRun::Answer answer);
+  void set_context(std::int64_t wall_ms, std::string_view seed);
   Result<RequestRun::End> run_unit(const raft::Group& group, EntryRun& run, std::size_t place);
   Result<> refuse_group(const raft::Group& group, Position& next, const Error& error);
   Result<> apply_mark(const raft::Group& group, const pb::JournalMark& mark, Position& next);

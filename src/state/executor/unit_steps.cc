@@ -62,8 +62,7 @@ void UnitSteps::begin_statement(Writer& writer, std::uint32_t number) {
 }
 
 void UnitSteps::add(Writer& writer, Kind kind, std::string_view sql, const Taken& parameters) {
-  const bool is_full = latest_.statements_size() >= kStepsPerPart || latest_bytes_ >= kBytesPerPart;
-  if (is_full && apply_rules(writer.settings()) >= kUnitParts) compress_latest();
+  compress_latest_if_full(writer);
   is_setting_.push_back(kind == Kind::Setting && has_only_settings(sql));  // PRAGMA optimize writes
   pb::Statement& statement = *latest_.add_statements();
   statement.set_sql(std::string(sql));
@@ -77,6 +76,18 @@ void UnitSteps::add(Writer& writer, Kind kind, std::string_view sql, const Taken
   step.set_fails(kind == Kind::Failed);
   step.set_reloads_schema(schema_ == Schema::Reloaded);
   if (schema_ == Schema::Reloaded) schema_ = Schema::Touched;
+}
+
+void UnitSteps::add_row_change(Writer& writer, const pb::Statement& statement, const pb::Unit::Step& step) {
+  compress_latest_if_full(writer);
+  is_setting_.push_back(false);
+  latest_bytes_ += (*latest_.add_statements() = statement).ByteSizeLong();
+  (*latest_.mutable_unit()->add_steps() = step).set_is_row_change(true);
+}
+
+void UnitSteps::keep_only_settings() {
+  savepoints_ = {0};
+  rolled_back_to(0);
 }
 
 void UnitSteps::mark_as_setting(const pb::Statement::Setting& setting) {
@@ -96,7 +107,9 @@ void UnitSteps::reload_schema_if_due(Writer& writer) {
   schema_ = Schema::Reloaded;
 }
 
-void UnitSteps::compress_latest() {
+void UnitSteps::compress_latest_if_full(const Writer& writer) {
+  const bool is_full = latest_.statements_size() >= kStepsPerPart || latest_bytes_ >= kBytesPerPart;
+  if (!is_full || apply_rules(writer.settings()) < kUnitParts) return;
   part_bytes_ += parts_.emplace_back(command::compress_part(latest_)).size();
   latest_ = pb::Request();
   latest_bytes_ = 0;

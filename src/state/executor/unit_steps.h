@@ -42,6 +42,9 @@ class UnitSteps {
   // It has run, and is to run again.
   void add(Writer& writer, Kind kind, std::string_view sql, const Taken& parameters);
   void mark_as_setting(const pb::Statement::Setting& setting);  // the one that was added last
+  void add_row_change(Writer& writer, const pb::Statement& statement, const pb::Unit::Step& step);
+  void keep_only_settings();  // at its end
+  std::size_t size() const { return is_setting_.size(); }
 
   // Statements that the unit omits can leave their schema or statistics in SQLite's memory, and so decide which rows a
   // later one finds first. The view and the unit then both load them again before the next statement.
@@ -69,7 +72,7 @@ class UnitSteps {
   DroppedParents dropped;
 
  private:
-  void compress_latest();
+  void compress_latest_if_full(const Writer& writer);
   void reopen_last_part();
 
   std::vector<std::string> parts_;  // command/unit_parts.h

@@ -271,6 +271,7 @@ void Writer::apply_settings(const ledger::Registers& to) {
     RQ_ASSERT(limited.has_value());  // as above
   }
   guard_.set_rules(apply_rules(to));
+  guard_.set_row_locks(row_locks(to));
   capture_.set_rules(apply_rules(to));
   rq_limit_compile_memory(connection_->handle(),
                           apply_rules(to) >= kCompileMemoryLimit ? compile_limit_ : RQ_COMPILE_UNLIMITED);

@@ -1,0 +1,93 @@
+// RowRecorder: while it exists, it records which rows the statements of a private view change, and which locks they
+// need (docs/design/0037-row-locks.md). It takes no lock itself.
+//
+// Threads: the view's. Crash behavior: it stores nothing.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "executor/row_hooks.h"
+#include "executor/row_lock.h"
+#include "executor/row_schema.h"
+#include "executor/rowid_counters.h"
+
+namespace rq::executor {
+
+// What a statement has chosen, and should choose again: a new rowid, or the RowLock::key of a row of SKIP LOCKED.
+struct RowChoice {
+  std::uint64_t table = 0;  // 0: not known
+  std::int64_t value = 0;
+};
+
+// A change on one side of a foreign key. The row on the other side has to be locked when the key is checked.
+struct KeyCheck {
+  enum class Finds : std::uint8_t { Parent, Child };
+  const RowSchema::ForeignKey* key = nullptr;
+  Finds finds = Finds::Parent;
+  pb::Statement values;  // only the parameters
+
+  // Adds the lock. False: a child has no parent.
+  Result<bool> lock_other_row(Writer& writer, std::vector<RowLock>& locks) const;
+};
+
+struct Recording {
+  enum class Status : std::uint8_t { Complete, TooLarge, Unsupported };  // the last two interrupt the statement
+  Status status = Status::Complete;
+  std::vector<pb::Statement> changes;  // each changes one row if it is as it was; also those that SQLite has undone
+  std::vector<RowLock> locks;
+  std::vector<KeyCheck> checks;
+  std::vector<RowChoice> choices;
+  std::size_t bytes = 0;  // about the memory of all that, with the granted locks
+};
+
+class RowRecorder {
+ public:
+  struct Options {
+    const pb::Statement::Locking* locking = nullptr;  // of a query; null: the statements write
+    bool is_upsert = false;
+    std::optional<std::span<const RowChoice>> earlier;  // the choices of an earlier run
+    std::function<bool(const RowLock&)> is_available;   // for SKIP LOCKED
+    std::size_t bytes_max = 0;
+  };
+
+  // All arguments must outlive it.
+  RowRecorder(Writer& writer, const RowSchema& schema, RowidCounters& rowids, Options options, Recording& recording);
+
+ private:
+  using Row = std::vector<command::ParameterView>;
+  template <auto Method, class... Arguments>
+  static auto call(void* self, Arguments... arguments);
+
+  // The hooks.
+  void changing(sqlite3* db, int operation, const char* schema, const char* name, sqlite3_int64 old_rowid,
+                sqlite3_int64 new_rowid);
+  sqlite3_int64 rowid(unsigned root, sqlite3_int64 lowest, int was_taken);
+  void found(unsigned root, sqlite3_value* entry, int count);
+  void absent(unsigned root, sqlite3_value* key, int count);
+  void returned(sqlite3_value* keys, int count);
+  int is_available(sqlite3_value* keys, int count);
+  void unsupported();
+
+  rq_row_hooks hooks();
+  const RowSchema::Tree* tree_of(unsigned root);  // null: the recording has ended
+  Row read_row(const RowSchema::Table& table, int (*read)(sqlite3*, int, sqlite3_value**), std::int64_t rowid);
+  std::vector<RowLock> selected_rows(sqlite3_value* keys, int count);
+  void add_checks(const RowSchema::Table& table, const Row& before, const Row& after);
+  void add_lock(RowLock lock);
+  void charge(std::size_t bytes);
+  void stop(Recording::Status why);
+
+  Writer& writer_;
+  const RowSchema& schema_;
+  RowidCounters& rowids_;
+  const Options options_;
+  Recording& recording_;
+  RowHooks hooks_;
+};
+
+}  // namespace rq::executor
