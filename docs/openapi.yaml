@@ -2151,6 +2151,8 @@ components:
         state: {type: string, enum: [idle, running, waiting, committing]}
         elapsed_ms: {type: integer, format: int64}
         write_lock: {type: boolean}
+        row_locks: {type: boolean}
+        blocked_by: {type: string}
     ActivityNode:
       type: object
       required: [id, responded]

@@ -162,6 +162,9 @@ void Session::advance() {
       case State::Ended:
         answer(command::Outcome{});
         return roll_back();
+      case State::LockingRows:
+      case State::ConfirmingEnd:
+        return shared_.world.violated("a transaction without row locks has entered one of their states");
       case State::Aborted:
         return over(machine_.error());
     }

@@ -99,7 +99,9 @@ std::string activity_json(const std::vector<Answer>& answers) {
                            .text("sql", open.text())
                            .text("state", open.state())
                            .number("elapsed_ms", open.since_ms())
-                           .flag("write_lock", open.write_lock()));
+                           .flag("write_lock", open.write_lock())
+                           .flag("row_locks", open.row_locks())
+                           .text_if_any("blocked_by", open.blocked_by()));
     }
   }
   return JsonObject()

@@ -167,8 +167,7 @@ void LocalActivity::put_transactions(store::Store& store, const sql::Redactor& r
   std::ranges::sort(all, std::ranges::greater(),
                     [](const TransactionFacts& one) { return std::pair(one.holds_write_lock, one.age); });
   if (all.size() > kRowsMax) out.set_omitted(out.omitted() + all.size() - kRowsMax);
-  all.resize(std::min(all.size(), kRowsMax));
-  for (const TransactionFacts& transaction : all) {
+  for (const TransactionFacts& transaction : std::span(all).first(std::min(all.size(), kRowsMax))) {
     pb::OpenTransaction& row = *out.add_transactions();
     row.set_id(prefix_ + name_of(transaction));
     row.set_user(transaction.user);
@@ -176,6 +175,9 @@ void LocalActivity::put_transactions(store::Store& store, const sql::Redactor& r
     row.set_state(name_of(transaction.state));
     row.set_since_ms(milliseconds(transaction.age));
     row.set_write_lock(transaction.holds_write_lock);
+    row.set_row_locks(transaction.holds_row_locks);
+    const auto blocker = std::ranges::find_first_of(all, transaction.blocked_by, {}, &TransactionFacts::row_owner);
+    if (blocker != all.end()) row.set_blocked_by(prefix_ + name_of(*blocker));
   }
 }
 

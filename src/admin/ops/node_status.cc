@@ -226,6 +226,10 @@ void put_transactions(JsonTree& tree, const transaction::Transactions& transacti
   tree["waiting_to_commit"] = std::uint64_t{stats.committer.waiting};
   tree["validated"] = stats.committer.validated;
   tree["batches"] = stats.committer.batches;
+  tree["row_locks"] = std::uint64_t{stats.row_locks.locks};
+  tree["waiting_for_rows"] = std::uint64_t{stats.row_locks.waiting};
+  tree["row_waits"] = stats.row_locks.waits;
+  tree["deadlocks"] = stats.row_locks.deadlocks;
 }
 
 // Beyond rqlite v10: the entry that all later writes wait for.

@@ -27,6 +27,13 @@ Json thousandths(const Json& number) {
   return Json::number(digits.insert(digits.size() - 3, "."));
 }
 
+std::string locks_of(const Json& transaction) {
+  if (transaction.has("blocked_by")) return ", blocked by " + transaction["blocked_by"].text();
+  return transaction["write_lock"].truth()  ? ", holds write lock"
+         : transaction["row_locks"].truth() ? ", uses row locks"
+                                            : "";
+}
+
 std::string state_of(const Json& statement) {
   std::string waits_for = statement["waits_for"].text();
   std::ranges::replace(waits_for, '_', ' ');
@@ -76,7 +83,7 @@ void Session::run_activity(const std::string& argument) {
   };
   for (const Json& statement : (*json)["statements"].elements()) add(statement, state_of(statement));
   for (const Json& open : (*json)["transactions"].elements())
-    add(open, open["state"].text() + " transaction" + (open["write_lock"].truth() ? ", holds write lock" : ""));
+    add(open, open["state"].text() + " transaction" + locks_of(open));
   show_rows(rows);
   note_incomplete((*json)["nodes"]);
 }

@@ -9,6 +9,8 @@
 namespace rq::http {
 namespace {
 
+constexpr std::size_t kSignatureBytes = 16, kRowChoicesBytesMax = 2048;
+
 template <class T>
 std::string_view bytes_of(const T& value) {
   return {reinterpret_cast<const char*>(&value), sizeof value};  // all nodes are little-endian
@@ -31,19 +33,24 @@ std::string ReplayContext::sign(std::string_view purpose, const Stamp& stamp) co
 
 std::string ReplayContext::seed() const { return sign("replay seed", {.nonce = stamp_.nonce}); }
 
-std::string ReplayContext::text(std::int64_t wall_ms) const {
+std::string ReplayContext::text(std::int64_t wall_ms, std::string_view row_choices) const {
   const Stamp stamp{stamp_.nonce, wall_ms};
-  return base64url(std::string(bytes_of(stamp)) + sign("replay context", stamp));
+  const std::string choices(row_choices.size() <= kRowChoicesBytesMax ? row_choices : std::string_view());
+  return base64url(std::string(bytes_of(stamp)) + sign("replay context" + choices, stamp) + choices);
 }
 
 void ReplayContext::adopt(std::string_view text, WallTime now) {
   const std::optional<std::string> bytes = decode_any_base64(text);
-  if (!bytes || bytes->size() < sizeof(Stamp)) return;
+  if (!bytes || bytes->size() < sizeof(Stamp) + kSignatureBytes) return;
   Stamp stamp;
   std::memcpy(&stamp, bytes->data(), sizeof stamp);
+  const std::string choices = bytes->substr(sizeof stamp + kSignatureBytes);
   // The comparison of hashes takes a time that says nothing about the signature.
-  if (hash_of({bytes->substr(sizeof stamp)}) != hash_of({sign("replay context", stamp)})) return;
-  if (std::chrono::milliseconds(unix_ms(now) - stamp.wall_ms) <= kLifetime) stamp_ = stamp;
+  if (hash_of({bytes->substr(sizeof stamp, kSignatureBytes)}) != hash_of({sign("replay context" + choices, stamp)}))
+    return;
+  if (std::chrono::milliseconds(unix_ms(now) - stamp.wall_ms) > kLifetime) return;
+  stamp_ = stamp;
+  row_choices_ = choices;
 }
 
 }  // namespace rq::http

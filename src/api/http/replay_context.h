@@ -1,5 +1,5 @@
-// ReplayContext: the time and the random values of one request of a driver's transaction, so that a replay of it has
-// the same results (docs/design/0028-drivers.md#replay).
+// ReplayContext: the time, the random values and the new rowids of one request of a driver's transaction, so that a
+// replay of it has the same results (docs/design/0028-drivers.md#replay).
 //
 // The driver keeps it as a signed text. It can neither choose a time nor learn the seed, and the text is valid only for
 // the same user and statements, for kLifetime. Pure.
@@ -25,7 +25,9 @@ class ReplayContext {
 
   [[nodiscard]] std::string seed() const;
   [[nodiscard]] std::int64_t wall_ms() const { return stamp_.wall_ms; }  // 0: it is new
-  [[nodiscard]] std::string text(std::int64_t wall_ms) const;
+  [[nodiscard]] const std::string& row_choices() const { return row_choices_; }
+  // It omits choices that are too long for a URL.
+  [[nodiscard]] std::string text(std::int64_t wall_ms, std::string_view row_choices = {}) const;
 
  private:
   struct Stamp {
@@ -37,6 +39,7 @@ class ReplayContext {
   const std::uint64_t cluster_key_;
   const std::string subject_;
   Stamp stamp_;
+  std::string row_choices_;
 };
 
 }  // namespace rq::http

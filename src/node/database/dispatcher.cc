@@ -344,6 +344,7 @@ void Dispatcher::received(const Call& call, const std::string& leader, const Wat
   if constexpr (std::is_same_v<Response, pb::TransactionResponse>) {
     reply.outcome.raft_index = message.raft_index();
     reply.outcome.wall_ms = message.wall_ms();
+    reply.outcome.row_choices = message.row_choices();
     reply.transaction.counters = command::counters_in(message.counters());
     if (message.open()) reply.transaction.ticket = call->ticket->text();
   }

@@ -47,6 +47,7 @@ class ForwardedStep final : public transaction::TransactionCall {
     pb::TransactionResponse response;
     response.set_open(open);
     response.set_wall_ms(result->wall_ms);
+    response.set_row_choices(result->row_choices);
     response.set_raft_index(result->raft_index);
     command::put(counters, *response.mutable_counters());
     send_outcome(requester_, request, *std::move(result), std::move(response));

@@ -139,6 +139,11 @@ bool Node::supports_sessions() const {
   return store != nullptr && store->supports_sessions();
 }
 
+bool Node::has_row_locks() const {
+  const store::Store* const store = store_if_open();
+  return store != nullptr && store->has_row_locks();
+}
+
 bool Node::supports_packed_parameters() const {
   const store::Store* const store = store_if_open();
   return store != nullptr && store->supports_packed_parameters();

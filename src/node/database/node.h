@@ -128,6 +128,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   // http::Backend
   void sql(std::shared_ptr<session::SqlCall> call) override;
   bool supports_sessions() const override;
+  bool has_row_locks() const override;
   bool supports_packed_parameters() const override;
   bool enforces_foreign_keys() const override;
   bool has_leader() const override;

@@ -296,6 +296,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
                                                            script_.texts, SystemRng().next());
     if (!parameters_.replay_context.empty()) context.adopt(parameters_.replay_context, around_.clock.wall());
     session_.set_context(context.seed(), context.wall_ms());
+    session_.repeat_row_choices(context.row_choices());
   }
 
   void ran() {
@@ -456,7 +457,9 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
       out.append(R"(,"session_after":")").append(session::token_of(after)).append("\"");
     }
     if (replay_context_ && session_.wall_ms() != 0 && !state.ticket.empty())
-      out.append(R"(,"replay_context":")").append(replay_context_->text(session_.wall_ms())).append("\"");
+      out.append(R"(,"replay_context":")")
+          .append(replay_context_->text(session_.wall_ms(), session_.row_choices()))
+          .append("\"");
     if (report_.rolled_back) out += R"(,"rolled_back":true)";
     if (const std::optional<Error> why = cause())
       out.append(R"(,"cause":")").append(command::cause_name(*why)).append("\"");

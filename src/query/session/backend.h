@@ -127,6 +127,7 @@ class Backend {
   virtual void sql(std::shared_ptr<SqlCall> call) = 0;
   // Whether all members honor pb::Request::session. False during a rolling upgrade from apply rules 5 or earlier.
   virtual bool supports_sessions() const = 0;
+  virtual bool has_row_locks() const { return false; }  // PRAGMA row_locks, as far as this node has applied the log
 };
 
 }  // namespace rq::session

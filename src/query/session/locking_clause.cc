@@ -11,9 +11,11 @@
 namespace rq::session {
 namespace {
 
+using Details = pb::Statement::Locking;
+
 struct Clause {
   std::size_t begin = 0, end = 0;
-  Locking locking = Locking::Waits;
+  Details details;
 };
 
 bool is_one_of(std::string_view token, std::initializer_list<std::string_view> words) {
@@ -35,18 +37,21 @@ std::optional<Clause> take_clause(sql::TokenCursor tokens, std::size_t begin) {
     clause.end = equal_but_case(tokens.token(), word) ? tokens.end() : clause.end;
     return tokens.take(word);
   };
-  const bool has_strength = take("no")    ? take("key") && take("update")
-                            : take("key") ? take("share")
-                                          : take("update") || take("share");
-  if (!has_strength) return std::nullopt;
+  const Details::Strength strength = take("no")                                ? Details::NO_KEY_UPDATE
+                                     : take("key")                             ? Details::KEY_SHARE
+                                     : equal_but_case(tokens.token(), "share") ? Details::SHARE
+                                                                               : Details::UPDATE;
+  if (strength == Details::NO_KEY_UPDATE && !take("key")) return std::nullopt;
+  if (!take(strength >= Details::SHARE ? "share" : "update")) return std::nullopt;
+  clause.details.set_strength(strength);
   for (bool more = take("of"); more; more = take(".") || take(",")) {
     clause.end = tokens.end();
-    if (!tokens.take_name()) return std::nullopt;
+    const std::optional<std::string> name = tokens.take_name();
+    if (!name) return std::nullopt;
+    if (tokens.token() != ".") clause.details.add_tables(*name);
   }
-  if (take("nowait"))
-    clause.locking = Locking::NoWait;
-  else if (take("skip") && !take("locked"))
-    return std::nullopt;
+  clause.details.set_wait(take("nowait") ? Details::NOWAIT : take("skip") ? Details::SKIP_LOCKED : Details::WAIT);
+  if (clause.details.wait() == Details::SKIP_LOCKED && !take("locked")) return std::nullopt;
   // Any other word is a mistake, which SQLite would take for an alias once the clause is gone.
   const bool ends = tokens.at_end() || is_one_of(tokens.token(), {")", "except", "for", "intersect", "limit", "on",
                                                                   "order", "returning", "union"});
@@ -66,8 +71,11 @@ void for_each_clause(std::string_view statement, Visit visit) {
     if (token == "(") selects.push_back(false);
     if (token == ")" && selects.size() > 1) selects.pop_back();
     if (equal_but_case(token, "select")) selects.back() = true;
-    if (equal_but_case(token, "for") && selects.back() && !precedes_a_name(before))
-      if (const std::optional<Clause> clause = take_clause(tokens, begin)) visit(*clause);
+    const bool may_begin = equal_but_case(token, "for") && selects.back() && !precedes_a_name(before);
+    if (std::optional<Clause> clause = may_begin ? take_clause(tokens, begin) : std::nullopt) {
+      clause->details.set_is_complex(selects.size() > 1);
+      visit(*clause);
+    }
     before = token;
   }
 }
@@ -76,8 +84,20 @@ void for_each_clause(std::string_view statement, Visit visit) {
 
 Locking locking_of(std::string_view statement) {
   Locking locking = Locking::None;
-  for_each_clause(statement, [&locking](const Clause& clause) { locking = std::max(locking, clause.locking); });
+  for_each_clause(statement, [&locking](const Clause& clause) {
+    locking = std::max(locking, clause.details.wait() == Details::NOWAIT ? Locking::NoWait : Locking::Waits);
+  });
   return locking;
+}
+
+Details locking_details(std::string_view statement) {
+  Details details;
+  int count = 0;
+  for_each_clause(statement, [&](const Clause& clause) {
+    details = clause.details;
+    if (++count > 1) details.set_is_complex(true);
+  });
+  return details;
 }
 
 void erase_locking_clauses(std::string& statement) {

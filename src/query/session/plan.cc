@@ -97,6 +97,8 @@ void add(Step& step, const State& state, Statements statements) {
     pb::Statement& added = *step.request.add_statements();
     added.set_sql(text_of(state, statement, step.mode != Mode::Autocommit));
     if (statement.locking != Locking::None) step.request.mutable_session()->set_locks(true);
+    if (statement.locking != Locking::None && (step.mode == Mode::Begin || step.mode == Mode::Inside))
+      *added.mutable_locking() = locking_details(statement.facts.text);
     if (statement.parameters != nullptr) *added.mutable_parameters() = *statement.parameters;
     if (!statement.packed_parameters.empty()) added.mutable_packed_parameters()->assign(statement.packed_parameters);
   }
@@ -292,12 +294,13 @@ Step plan_tuning(const Situation& situation, Statements statements) {
 Step plan_lock(const Situation& situation, Statements statements) {
   if (situation.permission == pb::Request::QUERY)
     return local_error(SQLITE_READONLY, "attempt to write a readonly database");
-  if (statements.front().locking == Locking::NoWait)
+  if (statements.front().locking == Locking::NoWait && !situation.has_row_locks)
     return local_error(SQLITE_ERROR, "NOWAIT is not supported, because one lock covers all rows of the database");
   const Statements first = until_end(situation.state, statements);
   Step step = request_for(Mode::Begin, situation, first);
   step.request.set_transaction(true);
   step.request.mutable_session()->set_read_committed(true);
+  step.request.mutable_session()->set_may_lock_rows(true);
   step.count = first.size();
   step.ticket = Transaction::kImmediate;
   return step;

@@ -30,7 +30,8 @@ struct Situation {
   pb::Request::Kind permission;
   bool supports_sessions;  // Backend::supports_sessions()
   Retry retry = Retry::None;
-  bool is_driver = false;  // it identifies its transactions itself, so a token need not
+  bool is_driver = false;      // it identifies its transactions itself, so a token need not
+  bool has_row_locks = false;  // Backend::has_row_locks(), in a pending transaction
 };
 
 struct Step {

@@ -168,7 +168,8 @@ Situation Session::situation() const {
           .permission = client_.permission,
           .supports_sessions = backend_.supports_sessions(),
           .retry = retry_,
-          .is_driver = client_.options.numbered};
+          .is_driver = client_.options.numbered,
+          .has_row_locks = state_.pending && backend_.has_row_locks()};
 }
 
 std::optional<Step> Session::next_step() {
@@ -238,6 +239,7 @@ void Session::identify(SqlCall& call) {
   if (!seed_.empty() && (step_.mode == Mode::Begin || step_.mode == Mode::Inside)) {
     session.set_seed(seed_ + std::to_string(report_.outcomes.size()));
     session.set_wall_ms(wall_ms_);
+    if (!replayed_choices_.empty()) session.set_row_choices(replayed_choices_);
   }
   if (client_.load_count) session.set_load_count(*client_.load_count);
   // A second VACUUM does no harm, and it cannot share a transaction with its record.
@@ -373,6 +375,7 @@ void Session::take_reply() {
   resent_ticket_.clear();
   if (state_.next_step != 0) ++state_.next_step;
   if (reply.outcome.wall_ms != 0) wall_ms_ = reply.outcome.wall_ms;
+  row_choices_ += reply.outcome.row_choices;
   report_.raft_index = std::max(report_.raft_index, reply.outcome.raft_index);
   const std::optional<command::Counters> counters = reply.outcome.counters;
   std::vector<Outcome> outcomes = outcomes_of(std::move(reply.outcome), results_, step_.settings);

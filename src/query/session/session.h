@@ -110,6 +110,9 @@ class Session {
   // depend only on this seed. wall_ms() then returns the time that they had, or 0 if none ran.
   void set_context(std::string seed, std::int64_t wall_ms) { seed_ = std::move(seed), wall_ms_ = wall_ms; }
   [[nodiscard]] std::int64_t wall_ms() const { return wall_ms_; }
+  // The same for pb::RowChoices.
+  void repeat_row_choices(std::string choices) { replayed_choices_ = std::move(choices); }
+  [[nodiscard]] const std::string& row_choices() const { return row_choices_; }
   // Rolls back the open transaction, if there is one.
   Progress close(Resume resume);
   // Of the call that finished last.
@@ -163,7 +166,7 @@ class Session {
   std::string unused_secret_;  // Client::transaction_secret
   std::string resent_ticket_;  // Client::may_resend: until the node has shown that this transaction is still open
   bool used_relay_id_ = false;
-  std::string seed_;
+  std::string seed_, replayed_choices_, row_choices_;
   std::int64_t wall_ms_ = 0;
 
   // The results of all requests. In one rope, many of them need no more memory or files than a single large one.

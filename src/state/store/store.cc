@@ -184,6 +184,7 @@ Store::Store(const Options& options, io::Disk& disk, Clock& clock, Metrics& metr
                                    .on_damage = [this] { read_failed_ = true, integrity_->suspect(); },
                                    .on_io_error = [this] { read_failed_ = true; },
                                    .encoders = options.encoders})),
+      row_locks_(std::make_unique<transaction::RowLocks>(clock)),
       gate_log_(std::make_unique<GateLog>(*this)), gate_(clock, *gate_log_, {.turn = options.transactions.turn},
                                                          [this] {
                                                            if (transactions_) transactions_->tick_soon();
@@ -752,6 +753,8 @@ void Store::write(const std::shared_ptr<SqlJob>& job, bool read_only) {
   if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
   if (!read_only) {
     if (auto refused = writes_refused()) return job->finish(fail(*std::move(refused)));
+    if ((job->facts_ & sql::kPragmaSetting) != 0 && sets_row_locks_too_early(job->request))
+      return job->finish(refused("row_locks cannot be set until all nodes of the cluster are upgraded", SQLITE_ERROR));
     if (job->request.relay_id() != 0 && !claim_relayed(*job)) return;
   }
   pb::Request& request = job->request;
@@ -804,7 +807,7 @@ void Store::find_tables(const std::shared_ptr<SqlJob>& job) {
 }
 
 void Store::wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
-                         const transaction::Gate::Mark& compiled) {
+                         const transaction::Gate::Mark& compiled, bool may_share) {
   list(*job, Waits::Lock, true);
   auto entered = [this, job, asked = clock_.now()](transaction::Gate::Pass pass) {
     if (!pass) return job->finish(fail(Errc::Busy, "the write was withdrawn, because its client has disconnected"));
@@ -812,7 +815,10 @@ void Store::wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse
     job->pass_ = std::move(pass);
     hand_over(job, clock_.now() - asked);
   };
-  gate_.enter(uses, compiled, std::move(entered), [&job = *job] { return job.options.numbered && job.canceled(); });
+  const auto share = [&] { write_with_row_locks(job, uses, compiled); };
+  gate_.enter(
+      uses, compiled, std::move(entered), [&job = *job] { return job.options.numbered && job.canceled(); },
+      may_share ? std::function<void()>(std::cref(share)) : nullptr);
 }
 
 // The time that it was held back at the gate doesn't count as time in the queue.

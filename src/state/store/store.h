@@ -42,6 +42,7 @@
 #include "transaction/transaction_options.h"
 
 namespace rq::transaction {
+class RowLocks;
 class Transactions;
 }
 
@@ -144,6 +145,7 @@ class Store {
   // The same for pb::Request::session.
   bool supports_sessions() const { return supports_sessions_.load(std::memory_order_acquire); }
   bool supports_packed_parameters() const;
+  bool has_row_locks() const;  // PRAGMA row_locks
   bool has_feature_version(std::uint32_t version) const;  // or a later one
   executor::ForwardedWrites& forwarded_writes() { return *forwarded_; }
   // The cluster's settings, as applied here; the counters in it mean nothing.
@@ -335,7 +337,10 @@ class Store {
   void propose(const std::shared_ptr<SqlJob>& job);
   void find_tables(const std::shared_ptr<SqlJob>& job);
   void wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
-                    const transaction::Gate::Mark& compiled);
+                    const transaction::Gate::Mark& compiled, bool may_share = true);
+  void write_with_row_locks(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
+                            const transaction::Gate::Mark& compiled);
+  bool sets_row_locks_too_early(const pb::Request& request) const;
   void hand_over(const std::shared_ptr<SqlJob>& job, std::chrono::nanoseconds held_back);
   void decide_timeout_then_write(const std::shared_ptr<SqlJob>& job);
   void try_load_then_write(const std::shared_ptr<SqlJob>& job);
@@ -394,6 +399,7 @@ class Store {
   std::atomic<bool> read_failed_{false};
   std::optional<std::string> lost_;  // look_after_reads(): what can't be read any more
   bool lost_is_told_ = false;
+  const std::unique_ptr<transaction::RowLocks> row_locks_;
   const std::unique_ptr<GateLog> gate_log_;
   transaction::Gate gate_;  // between all that changes data and transactions that clients hold open
   std::unique_ptr<replica::Replica> replica_;

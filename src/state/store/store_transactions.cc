@@ -3,6 +3,7 @@
 #include <utility>
 #include <vector>
 
+#include "executor/settings.h"
 #include "sql/statement_facts.h"
 #include "store/store.h"
 #include "transaction/transactions.h"
@@ -11,7 +12,41 @@ namespace rq::store {
 
 void Store::expect_replay(std::chrono::nanoseconds time) {
   constexpr auto kRecently = std::chrono::seconds(10);
-  if (clock_.now() < executor_->replayable_unit_at() + kRecently) gate_.reserve(time);
+  if (clock_.now() >= executor_->replayable_unit_at() + kRecently) return;
+  gate_.reserve(time);
+  row_locks_->rowids().expect_replays();
+}
+
+bool Store::has_row_locks() const { return executor::row_locks(settings()); }
+
+// SQLite would ignore the PRAGMA.
+bool Store::sets_row_locks_too_early(const pb::Request& request) const {
+  if (executor::apply_rules(settings()) >= executor::kRowLocks) return false;
+  for (const pb::Statement& statement : request.statements()) {
+    sql::StatementScanner scanner(statement.sql());
+    for (sql::StatementFacts facts; scanner.next(facts);)
+      if (sql::same_name(facts.pragma_name, sql::kRowLocksPragma)) return true;
+  }
+  return false;
+}
+
+void Store::write_with_row_locks(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
+                                 const transaction::Gate::Mark& compiled) {
+  using transaction::TrialWrite;
+  const auto give_up = [=, this] { wait_at_gate(job, uses, compiled, /*may_share=*/false); };
+  if (!TrialWrite::is_possible(job->request, uses)) return give_up();
+  const auto with_view = [this, job](const std::function<void(const TrialWrite::Snapshot*)>& use) {
+    job->options.numbered && job->canceled() ? use(nullptr) : transactions_->with_trial_view(use);
+  };
+  const auto propose = [this, job](const pb::Request& request, Term term, transaction::Gate::Pass pass) {
+    list(*job, sql::Statements::Waits::Log, true);
+    job->pass_ = std::move(pass);
+    if (const Term own = job->claim_ ? job->claim_ : job->options.term) term = std::min(term, own);
+    auto proposal = admit(request, {.waiter = job, .facts = job->facts_, .begun = clock_.now(), .term = term});
+    if (proposal) admission_.add(*std::move(proposal));
+  };
+  std::make_shared<TrialWrite>(gate_, *row_locks_, job->request, uses, TrialWrite::Host{with_view, propose, give_up})
+      ->start();
 }
 
 void Store::open_transactions() {
@@ -47,6 +82,7 @@ void Store::open_transactions() {
       transaction::Surroundings{.replica = *replica_,
                                 .pool = connections_->pool(),
                                 .gate = gate_,
+                                .row_locks = *row_locks_,
                                 .statements = statements_,
                                 .clock = clock_,
                                 .encoders = options_.encoders,

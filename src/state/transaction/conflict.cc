@@ -4,6 +4,8 @@
 
 #include "base/go_text.h"
 #include "base/strings.h"
+#include "command/transaction.h"
+#include "sql/without_values.h"
 
 namespace rq::transaction {
 namespace {
@@ -34,6 +36,18 @@ Error schema_conflict() { return conflict("the schema or a setting has changed s
 Error validation_timeout(std::chrono::nanoseconds limit) {
   return conflict("repeating the statements at COMMIT took longer than " + go_duration_text(limit) +
                   " (-tx-turn-timeout)");
+}
+
+Error deadlock(std::string_view sql, std::string_view other_sql) {
+  return {Errc::TransactionConflict, "database is locked (SQLITE_BUSY_SNAPSHOT): deadlock detected between \"" +
+                                         sql::without_values(sql, kShownSqlBytes) + "\" and another transaction's \"" +
+                                         sql::without_values(other_sql, kShownSqlBytes) +
+                                         "\"; this transaction was rolled back, and can be retried"};
+}
+
+Error leader_changed() {
+  return command::rolled_back(Cause::Failover,
+                              "the transaction was rolled back because the leader has changed; retry the transaction");
 }
 
 }  // namespace rq::transaction

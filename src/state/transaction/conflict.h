@@ -13,4 +13,9 @@ Error conflict_at(std::string_view sql);  // the response of this statement woul
 Error schema_conflict();
 Error validation_timeout(std::chrono::nanoseconds limit);
 
+// It shows no values, because the other statement may be another user's.
+inline constexpr std::size_t kDeadlockSqlBytes = 4096;  // it needs no more of a statement
+Error deadlock(std::string_view sql, std::string_view other_sql);
+Error leader_changed();
+
 }  // namespace rq::transaction

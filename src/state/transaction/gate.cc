@@ -1,5 +1,5 @@
 // Invariants, all under State::mutex
-//   1. kTaken is set exactly while `holder` is.
+//   1. kTaken is set exactly while there is a `holder` or a sharer. Only a reservation can be beside sharers.
 //   2. What the holder holds meets no write under way that entered after hold() was called.
 //   3. Nobody is held back, and no transaction waits for the turn, while nobody has it.
 //   4. While `reserved_until` is set, the holder is a party without a Turn.
@@ -19,6 +19,10 @@ namespace {
 constexpr std::uint64_t kUnderWay = (std::uint64_t{1} << 31) - 1;  // of Gate::counted_
 constexpr auto kLookAgain = std::chrono::milliseconds(10);         // whether an open write is over
 constexpr std::size_t kTablesMax = 4096;                           // whose last write is known
+constexpr std::size_t kSharingWritesMax = 256;                     // more are faster if they wait and commit together
+constexpr auto kLookAtSharers = std::chrono::milliseconds(100);
+constexpr const char* kHeldTooLong =
+    "the transaction was rolled back: it held the write lock for too long while other writers were waiting";
 
 using Calls = std::vector<std::function<void()>>;  // made when the mutex is free
 
@@ -31,6 +35,11 @@ struct HeldBack {
   Gate::Mark compiled;
   std::function<void(Gate::Pass)> entered;
   std::function<bool()> withdrawn;  // may be null
+};
+
+struct UnderWay {
+  sql::TableSet written;
+  std::function<void(bool)> released;  // null unless it is a sharer's
 };
 
 struct Party {  // a transaction that wants or has the turn
@@ -47,8 +56,15 @@ struct Party {  // a transaction that wants or has the turn
     std::function<void(const Result<Gate::View>&)> told;
     std::size_t in_the_way = 0;  // named writes under way to what is held
     bool moves = false;          // whatever was written
+    sql::TableSet tables = {};   // of a sharer: those of this statement
   };
   std::optional<Hold> hold;
+  // Of a sharer.
+  Gate::Sharer shares = Gate::Sharer::No;
+  std::function<void(bool)> released = nullptr;
+  bool is_exclusive = false, is_replaying = false;
+  std::chrono::nanoseconds idle{0};  // before `idle_since`
+  std::optional<SteadyTime> idle_since = {};
 };
 
 }  // namespace
@@ -65,6 +81,7 @@ struct Gate::State {
   std::uint64_t newest_id = 0;
   std::unordered_map<std::uint64_t, Party> parties;
   std::uint64_t holder = 0;  // 0: nobody has the turn
+  std::vector<Party*> sharers;
   SteadyTime held_since;  // by idle_time()
   std::chrono::nanoseconds paused_for{0};
   std::optional<SteadyTime> paused_at;
@@ -74,7 +91,7 @@ struct Gate::State {
   std::deque<HeldBack> held_back;
 
   std::uint64_t newest_pass = 0;
-  std::unordered_map<std::uint64_t, sql::TableSet> under_way;  // what named writes change
+  std::unordered_map<std::uint64_t, UnderWay> under_way;       // what named writes change
   std::size_t all_under_way = 0;                               // of these, such as change everything
   std::uint64_t left = 0;                                      // named writes that are through
   std::unordered_map<std::string, std::uint64_t> written;      // table -> `left` when its last write was through
@@ -106,7 +123,7 @@ struct Gate::State {
   SteadyTime idle_time() const { return (paused_at ? *paused_at : clock.now()) - paused_for; }
   void pause_or_resume() {
     const Party* const party = this->party(holder);
-    const bool pauses = party != nullptr && (party->activity >= Turn::Activity::Working || party->hold);
+    const bool pauses = party != nullptr ? party->activity >= Turn::Activity::Working || party->hold : !sharers.empty();
     if (pauses && !paused_at) paused_at = clock.now();
     if (!pauses && paused_at) paused_for += clock.now() - *std::exchange(paused_at, std::nullopt);
   }
@@ -116,10 +133,23 @@ struct Gate::State {
     return clock.now() + std::max<std::chrono::nanoseconds>(time - idle_time(), kLookAgain);
   }
   bool anybody_waits() const { return !queue.empty() || !held_back.empty(); }
+  bool anybody_waits_for_sharers() const {
+    return !sharers.empty() && !reserved_until &&
+           (anybody_waits() || (sharers.size() > 1 && std::ranges::any_of(sharers, &Party::is_exclusive)));
+  }
+  bool is_held(const sql::TableSet& tables) const {
+    const auto holds = [&tables](const Party* party) { return tables.meets(party->held.used); };
+    return (holder != 0 && holds(&parties.at(holder))) || std::ranges::any_of(sharers, holds);
+  }
+  // Writes must not keep each other from committing in groups after the transactions have gone.
+  bool admits_sharing_write() const {
+    const auto writes = static_cast<std::size_t>(std::ranges::count(sharers, Sharer::Write, &Party::shares));
+    return holder == 0 && !anybody_waits() && writes < std::min(sharers.size(), kSharingWritesMax);
+  }
 
-  std::uint64_t name(sql::TableSet&& tables) {
+  std::uint64_t name(sql::TableSet&& tables, std::function<void(bool)> released = nullptr) {
     if (tables.is_all()) ++all_under_way;
-    under_way.emplace(++newest_pass, std::move(tables));
+    under_way.emplace(++newest_pass, UnderWay{std::move(tables), std::move(released)});
     return newest_pass;
   }
   // A schema change that the compiler of the statement may not have seen can have brought a trigger.
@@ -145,11 +175,13 @@ struct Gate::State {
   }
   std::size_t count_in_the_way(const sql::TableSet& tables) const {
     return static_cast<std::size_t>(
-        std::ranges::count_if(under_way, [&](const auto& one) { return one.second.meets(tables); }));
+        std::ranges::count_if(under_way, [&](const auto& one) { return one.second.written.meets(tables); }));
   }
   SteadyTime next_deadline() const {
     SteadyTime next = SteadyTime::max();
     if (!expiries.empty() && expiries.begin()->first != SteadyTime::max()) next = earliest(expiries.begin()->first);
+    if (anybody_waits_for_sharers()) next = std::min(next, clock.now() + kLookAtSharers);
+    if (!sharers.empty() && (!open.empty() || awaits_term_start)) next = std::min(next, clock.now() + kLookAgain);
     if (holder == 0) return next;
     if (reserved_until) return std::min(next, *reserved_until);
     const Party& party = parties.at(holder);
@@ -158,9 +190,10 @@ struct Gate::State {
     return next;
   }
 
-  void leave(std::uint64_t number) {  // a named one
+  void leave(std::uint64_t number, Calls& calls) {  // a named one
     const auto found = under_way.find(number);
-    const sql::TableSet written_by = std::move(found->second);
+    const sql::TableSet written_by = std::move(found->second.written);
+    if (found->second.released) calls.push_back(std::bind_front(std::move(found->second.released), true));
     under_way.erase(found);
     if (written_by.is_all()) --all_under_way;
     note_written(written_by);
@@ -168,20 +201,26 @@ struct Gate::State {
     if (party != nullptr && party->hold && written_by.meets(party->held.used)) --party->hold->in_the_way;
   }
   // Those that were open and are over by now. The value: how many of them were only counted.
-  std::uint64_t end_open(Index applied) {
+  std::uint64_t end_open(Index applied, Calls& calls) {
     std::uint64_t counted = 0;
     std::erase_if(open, [&](const Open& one) {
       if (applied < one.until) return false;
-      for (const std::uint64_t number : one.numbers) number == 0 ? void(++counted) : leave(number);
+      for (const std::uint64_t number : one.numbers) number == 0 ? void(++counted) : leave(number, calls);
       return true;
     });
     return counted;
   }
 
   void settle_hold(std::uint64_t counted, const Log& log, Calls& calls);
+  void settle_shared_holds(std::uint64_t counted, const Log& log, Calls& calls);
+  bool is_old(const std::optional<Mark>& view, const sql::TableSet& tables, std::uint64_t counted, Index start) const {
+    return !view || static_cast<std::uint32_t>(counted >> 32) != view->counted || written_since(tables, *view) ||
+           view->applied < start;
+  }
+  void end_idle_sharers(Gate& gate, Calls& calls);
   void drop_withdrawn(Calls& calls);
   void end_overdue(Gate& gate, Calls& calls);
-  void lose(Gate& gate, const Error& why, Calls& calls);
+  void lose(Gate& gate, Party& party, const Error& why, Calls& calls);
   void pass_on(Gate& gate, Calls& calls);
   void give_turn(std::uint64_t id, Calls& calls);
   void end_reservation() {
@@ -197,11 +236,7 @@ void Gate::State::settle_hold(std::uint64_t counted, const Log& log, Calls& call
   const Index term_start = log.term_start();
   awaits_term_start = log.applied() < term_start;
   if ((counted & kUnderWay) != 0 || hold.in_the_way > 0 || awaits_term_start) return;
-  const auto is_old = [&](const Mark& mark) {
-    return static_cast<std::uint32_t>(counted >> 32) != mark.counted || written_since(party->held.used, mark) ||
-           mark.applied < term_start;
-  };
-  const View view = hold.moves || !hold.view || is_old(*hold.view) ? View::Move : View::Good;
+  const View view = hold.moves || is_old(hold.view, party->held.used, counted, term_start) ? View::Move : View::Good;
   if (view == View::Move && hold.view && !hold.moves && ++party->moves == kMovesMax) {
     hold.moves = true;
     party->held.used.add_all();
@@ -210,6 +245,42 @@ void Gate::State::settle_hold(std::uint64_t counted, const Log& log, Calls& call
   }
   calls.push_back([told = std::move(hold.told), view] { told(view); });
   party->hold.reset();
+}
+
+// The commits of other sharers are not in the way, because row locks cover them.
+void Gate::State::settle_shared_holds(std::uint64_t counted, const Log& log, Calls& calls) {
+  for (Party* const party : sharers) {
+    if (!party->hold || (reserved_until && !party->is_replaying)) continue;
+    Party::Hold& hold = *party->hold;
+    const Index term_start = log.term_start();
+    awaits_term_start = log.applied() < term_start;
+    const auto in_the_way = [&](const auto& one) {
+      return !one.second.released && one.second.written.meets(hold.tables);
+    };
+    if ((counted & kUnderWay) != 0 || awaits_term_start || std::ranges::any_of(under_way, in_the_way)) continue;
+    // A statement that does not compile has no tables, but depends on the schema.
+    const bool moves = is_old(hold.view, hold.tables, counted, term_start) || hold.view->all_written != all_written;
+    const View view = moves ? View::Move : View::Good;
+    calls.push_back([told = std::move(hold.told), view] { told(view); });
+    party->hold.reset();
+  }
+}
+
+void Gate::State::end_idle_sharers(Gate& gate, Calls& calls) {
+  if (holder == 0 && !sharers.empty()) pass_on(gate, calls);  // whoever was first may have given up
+  if (!anybody_waits_for_sharers()) return;
+  const SteadyTime now = clock.now();
+  const auto wants_turn = [this](std::uint64_t id) { return parties.at(id).shares == Sharer::No; };
+  const bool all_must_end =
+      std::ranges::any_of(queue, wants_turn) || std::ranges::any_of(sharers, &Party::is_exclusive);
+  for (Party* const party : std::vector(sharers)) {
+    const auto waits_for_it = [party](const HeldBack& one) { return one.written.meets(party->held.used); };
+    if (!all_must_end && std::ranges::none_of(held_back, waits_for_it)) continue;
+    const bool is_overdue = party->idle_since && party->idle + (now - *party->idle_since) >= limits.turn;
+    if (party->at != Party::At::Has || !(is_overdue || held_back.size() > limits.held_back_max)) continue;
+    ++stats.turns_lost;
+    lose(gate, *party, {Errc::Timeout, kHeldTooLong}, calls);
+  }
 }
 
 void Gate::State::drop_withdrawn(Calls& calls) {
@@ -230,10 +301,7 @@ void Gate::State::end_overdue(Gate& gate, Calls& calls) {
       pass_on(gate, calls);
     } else {
       ++stats.turns_lost;
-      lose(gate,
-           {Errc::Timeout,
-            "the transaction was rolled back: it held the write lock for too long while other writers were waiting"},
-           calls);
+      lose(gate, party, {Errc::Timeout, kHeldTooLong}, calls);
     }
   }
   while (!expiries.empty() && expiries.begin()->first <= now) {
@@ -254,39 +322,40 @@ void Gate::State::end_overdue(Gate& gate, Calls& calls) {
   }
 }
 
-void Gate::State::lose(Gate& gate, const Error& why, Calls& calls) {
-  Party& party = parties.at(holder);
+void Gate::State::lose(Gate& gate, Party& party, const Error& why, Calls& calls) {
   party.at = Party::At::Over;
   if (party.hold) calls.push_back([told = std::move(party.hold->told), why] { told(fail(why)); });
   party.hold.reset();
   if (party.lost) calls.push_back([lost = std::move(party.lost), why] { lost(why); });
-  pass_on(gate, calls);
+  if (party.released) calls.push_back(std::bind_front(std::exchange(party.released, nullptr), false));
+  if (std::erase(sharers, &party) == 0 || !reserved_until) pass_on(gate, calls);
 }
 
-// The turn is over: first the writes that it held back, then the next transaction.
+// A turn or a share is over: first the writes that it held back, then the next transactions.
 void Gate::State::pass_on(Gate& gate, Calls& calls) {
   end_reservation();
   holder = 0;
   drop_withdrawn(calls);
   for (HeldBack& one : held_back) {
     doubt(one.written, one.compiled);
+    if (is_held(one.written)) continue;
     auto pass = std::make_shared<Pass>(Pass(&gate, name(std::move(one.written))));
-    calls.push_back([entered = std::move(one.entered), pass] { entered(std::move(*pass)); });
+    calls.push_back([entered = std::exchange(one.entered, nullptr), pass] { entered(std::move(*pass)); });
   }
-  held_back.clear();
-  if (queue.empty()) {
-    gate.counted_.fetch_and(~kTaken);
-    return;
+  std::erase_if(held_back, [](const HeldBack& one) { return !one.entered; });
+  while (!queue.empty() && holder == 0 && held_back.empty() &&
+         (sharers.empty() || parties.at(queue.front()).shares != Sharer::No)) {
+    give_turn(queue.front(), calls);
+    dequeue(queue.front());
   }
-  give_turn(queue.front(), calls);
-  dequeue(queue.front());
+  if (holder == 0 && sharers.empty()) gate.counted_.fetch_and(~kTaken);
 }
 
 void Gate::State::give_turn(std::uint64_t id, Calls& calls) {
-  holder = id;
+  Party& party = parties.at(id);
+  party.shares == Sharer::No ? void(holder = id) : sharers.push_back(&party);
   held_since = idle_time();
   ++stats.turns;
-  Party& party = parties.at(holder);
   party.at = Party::At::Has;
   calls.push_back([taken = std::move(party.taken)] { taken({}); });
 }
@@ -305,8 +374,9 @@ void Gate::with_state(Change&& change) {
     const std::lock_guard lock(state_->mutex);
     const SteadyTime before = state_->next_deadline();
     change(*state_, calls);
-    if (!state_->open.empty()) counted_.fetch_sub(state_->end_open(log_.applied()));
+    if (!state_->open.empty()) counted_.fetch_sub(state_->end_open(log_.applied(), calls));
     state_->settle_hold(counted_.load(), log_, calls);
+    state_->settle_shared_holds(counted_.load(), log_, calls);
     state_->pause_or_resume();
     if (state_->sooner && state_->next_deadline() < before) calls.push_back(state_->sooner);
   }
@@ -318,7 +388,8 @@ Gate::Mark Gate::mark() const {
   const std::uint64_t counted = counted_.load();
   return {.counted = static_cast<std::uint32_t>((counted >> 32) - (counted & kUnderWay)),
           .named = state_->left,
-          .applied = log_.applied()};
+          .applied = log_.applied(),
+          .all_written = state_->all_written};
 }
 
 bool Gate::may_change_schema() const {
@@ -334,12 +405,13 @@ std::optional<Gate::Pass> Gate::enter() {
 }
 
 void Gate::enter(const sql::TableUse& uses, const Mark& compiled, std::function<void(Pass)> entered,
-                 std::function<bool()> withdrawn) {
+                 std::function<bool()> withdrawn, const std::function<void()>& share) {
   Pass pass;
   with_state([&](State& state, Calls& calls) {
     sql::TableSet written = uses.written;
     state.doubt(written, compiled);
-    if (state.holder != 0 && written.meets(state.parties.at(state.holder).held.used)) {
+    if (state.is_held(written)) {
+      if (share && state.admits_sharing_write()) return calls.push_back(share);
       state.held_back.push_back({uses.written, compiled, std::move(entered), std::move(withdrawn)});
       ++state.stats.held_back_ever;
       return state.end_overdue(*this, calls);
@@ -355,7 +427,7 @@ void Gate::leave(std::uint64_t number) {
     if ((before & kTaken) != 0 && (before & kUnderWay) == 1) drained();
     return;
   }
-  with_state([number](State& state, Calls&) { state.leave(number); });
+  with_state([number](State& state, Calls& calls) { state.leave(number, calls); });
 }
 
 void Gate::doubt(std::uint64_t number) {
@@ -396,13 +468,16 @@ void Gate::end_all(const Error& why) {
       party.at = Party::At::Over;
       calls.push_back([taken = std::move(party.taken), why] { taken(fail(why)); });
     }
-    if (state.holder != 0 && state.parties.at(state.holder).at == Party::At::Has) state.lose(*this, why, calls);
+    std::vector<Party*> holders = state.sharers;
+    if (state.holder != 0) holders.push_back(state.party(state.holder));
+    for (Party* const party : holders)
+      if (party->at == Party::At::Has) state.lose(*this, *party, why, calls);
   });
 }
 
 void Gate::reserve(std::chrono::nanoseconds time) {
   with_state([&](State& state, Calls&) {
-    if (state.holder != 0) return;
+    if (state.holder != 0 || !state.sharers.empty()) return;
     counted_.fetch_or(kTaken);
     state.holder = ++state.newest_id;
     state.parties[state.holder] = {.at = Party::At::Has, .held = sql::TableUse::everything()};
@@ -420,6 +495,7 @@ void Gate::tick() {
   with_state([this](State& state, Calls& calls) {
     state.drop_withdrawn(calls);
     state.end_overdue(*this, calls);
+    state.end_idle_sharers(*this, calls);
   });
 }
 
@@ -427,6 +503,7 @@ Gate::Stats Gate::stats() const {
   const std::lock_guard lock(state_->mutex);
   Stats stats = state_->stats;
   stats.taken = state_->holder != 0;
+  stats.sharers = state_->sharers.size();
   stats.waiting_turns = state_->queue.size();
   stats.held_back = state_->held_back.size();
   return stats;
@@ -466,6 +543,22 @@ Gate::Turn::~Turn() {
   gate_.state_->parties.erase(id_);
 }
 
+void Gate::Turn::share(Sharer as, std::function<void(bool)> released) {
+  const std::lock_guard lock(gate_.state_->mutex);
+  Party& party = gate_.state_->parties.at(id_);
+  RQ_ASSERT(party.at == Party::At::Idle);
+  party.shares = as;
+  party.released = std::move(released);
+}
+
+void Gate::Turn::set_exclusive(bool exclusive) {
+  gate_.with_state([&](State& state, Calls&) { state.parties.at(id_).is_exclusive = exclusive; });
+}
+
+void Gate::Turn::set_replaying(bool replaying) {
+  gate_.with_state([&](State& state, Calls&) { state.parties.at(id_).is_replaying = replaying; });
+}
+
 void Gate::Turn::take(std::function<void(const Result<>&)> told, Wait wait) {
   queue_up(Place::Last, wait, std::move(told));
 }
@@ -481,7 +574,9 @@ void Gate::Turn::queue_up(Place place, Wait wait, std::function<void(const Resul
     RQ_ASSERT(party.at == Party::At::Idle);
     party.at = Party::At::Waits;
     party.taken = std::move(told);
-    if (place == Place::Reserved && state.reserved_until) {
+    const bool uses_reservation = place == Place::Reserved && state.reserved_until;
+    if (uses_reservation && party.shares != Sharer::No) return state.give_turn(id_, calls);
+    if (uses_reservation && state.sharers.empty()) {
       state.end_reservation();
       party.held.used.add_all();
       return state.give_turn(id_, calls);
@@ -508,6 +603,7 @@ void Gate::Turn::hold(const sql::TableUse& uses, const std::optional<Mark>& view
     RQ_ASSERT(!party.hold);
     party.held.add(uses);
     party.hold = {.view = view, .told = std::move(told), .in_the_way = state.count_in_the_way(party.held.used)};
+    if (party.shares != Sharer::No) party.hold->tables = uses.used;
   });
 }
 
@@ -515,6 +611,12 @@ Gate::Turn::Standing Gate::Turn::set_activity(Activity activity) {
   Standing standing = Standing::Holds;
   gate_.with_state([&](State& state, Calls&) {
     Party& party = state.parties.at(id_);
+    if (party.shares != Sharer::No && party.at == Party::At::Has) {
+      const SteadyTime now = state.clock.now();
+      party.idle += activity == Activity::Progressing ? -party.idle : now - party.idle_since.value_or(now);
+      party.idle_since = activity < Activity::Working ? std::optional(now) : std::nullopt;
+      return;
+    }
     if (state.holder != id_) {
       standing = std::exchange(party.at, Party::At::Over) == Party::At::Yielded ? Standing::Yielded : Standing::Lost;
       return;
@@ -527,7 +629,8 @@ Gate::Turn::Standing Gate::Turn::set_activity(Activity activity) {
 
 bool Gate::Turn::is_held() const {
   const std::lock_guard lock(gate_.state_->mutex);
-  return gate_.state_->holder == id_;
+  const Party::At at = gate_.state_->parties.at(id_).at;
+  return at == Party::At::Has || at == Party::At::Commits;
 }
 
 Result<Gate::Pass> Gate::Turn::commit() {
@@ -536,23 +639,21 @@ Result<Gate::Pass> Gate::Turn::commit() {
   if (party.at != Party::At::Has) return fail(Errc::Timeout, "the transaction no longer holds the write lock");
   RQ_ASSERT(!party.hold);
   party.at = Party::At::Commits;
-  return Pass(&gate_, gate_.state_->name(sql::TableSet(party.held.written)));
+  return Pass(&gate_, gate_.state_->name(sql::TableSet(party.held.written), std::exchange(party.released, nullptr)));
 }
 
 void Gate::Turn::end() {
   gate_.with_state([this](State& state, Calls& calls) {
     Party& party = state.parties.at(id_);
     const Party::At at = std::exchange(party.at, Party::At::Over);
-    calls.push_back([unused = std::move(party.lost)] {});  // what it owns goes when the mutex is free
+    calls.push_back([unused = std::exchange(party.lost, nullptr)] {});  // what it owns goes when the mutex is free
     const Error canceled{Errc::Canceled, {}};
     if (at == Party::At::Waits) {
       state.dequeue(id_);
       calls.push_back([taken = std::move(party.taken), canceled] { taken(fail(canceled)); });
     }
-    if (at != Party::At::Has && at != Party::At::Commits) return;
-    if (party.hold) calls.push_back([told = std::move(party.hold->told), canceled] { told(fail(canceled)); });
-    party.hold.reset();
-    state.pass_on(gate_, calls);
+    if (at == Party::At::Has || at == Party::At::Commits) state.lose(gate_, party, canceled, calls);
+    if (party.released) calls.push_back(std::bind_front(std::exchange(party.released, nullptr), false));
   });
 }
 

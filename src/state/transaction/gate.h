@@ -24,6 +24,10 @@
 // A transaction that only reads needs none of it. One that reads first and takes the turn later calls hold() with the
 // uses of all its statements so far.
 //
+// With row locks, several parties *share* the turn, in the same queue (Turn::share()). Their tables are held against
+// plain writes, but not against each other. A sharer that has been idle for `turn` in total loses its share as soon as
+// somebody waits for the sharers to end.
+//
 // What holds within one term only is not decided here: a unit of another term than its view's has no effect when it is
 // applied. end_all() on a change of the term only tells everybody sooner.
 //
@@ -62,6 +66,7 @@ class Gate {
     std::uint32_t counted = 0;
     std::uint64_t named = 0;
     Index applied;
+    std::uint64_t all_written = 0;  // `named` after the last write that may have changed anything
   };
   // For the turn, in idle time of its holders.
   struct Wait {
@@ -97,6 +102,7 @@ class Gate {
     std::uint64_t number_ = 0;  // 0: it is only counted
   };
   enum class View : std::uint8_t { Good, Move };
+  enum class Sharer : std::uint8_t { No, Transaction, Write };
   class Turn;
 
   // `sooner`: next_deadline() is earlier than it was; as the other callbacks. May be null.
@@ -112,8 +118,9 @@ class Gate {
   std::optional<Pass> enter();
   // `compiled`: taken before `uses` was asked. Told at once, or when the turn ends that it waits for.
   // Once `withdrawn` is true, a write that still waits gets an empty Pass. It may be null, and is called under a lock.
+  // If it would wait only for sharers and could be one of them, `share` is called instead, unless that is null.
   void enter(const sql::TableUse& uses, const Mark& compiled, std::function<void(Pass)> entered,
-             std::function<bool()> withdrawn = nullptr);
+             std::function<bool()> withdrawn = nullptr, const std::function<void()>& share = nullptr);
   // What may change anything at all.
   void enter_all(std::function<void(Pass)> entered) { enter(sql::TableUse::everything(), {}, std::move(entered)); }
 
@@ -122,7 +129,7 @@ class Gate {
   std::shared_ptr<Turn> turn(std::function<void(const Error&)> lost);
   void end_all(const Error& why);
   // Keeps the turn and all tables for the first Turn::take_reserved(), for this time at most. Does nothing if somebody
-  // has the turn.
+  // has the turn. Sharers do not end it, and meanwhile only their replays get tables.
   void reserve(std::chrono::nanoseconds time);
 
   // ---- time
@@ -134,6 +141,7 @@ class Gate {
     std::size_t waiting_turns = 0;  // transactions that wait for it
     std::size_t held_back = 0;      // writes that wait for its end
     std::uint64_t turns = 0, turns_lost = 0, held_back_ever = 0;
+    std::size_t sharers = 0;
   };
   Stats stats() const;
 
@@ -160,6 +168,10 @@ class Gate::Turn {
   ~Turn();  // as end()
   Turn(const Turn&) = delete;
 
+  // Before take(). `released` is called once: when the Pass of its commit() has left, or else when its turn ends.
+  void share(Sharer as, std::function<void(bool committed)> released);
+  void set_exclusive(bool exclusive);  // a sharer keeps the others from running, or waits to do so
+  void set_replaying(bool replaying);
   // Told {} when it has the turn. Errc::Busy: others had it for too long.
   void take(std::function<void(const Result<>&)> told, Wait wait = {});
   // The same for the committer of concurrent transactions: it goes before the transactions that wait, and waits without

@@ -19,6 +19,7 @@
 #include "transaction/abandoned_writes.h"
 #include "transaction/committer.h"
 #include "transaction/gate.h"
+#include "transaction/row_locks.h"
 #include "transaction/slots.h"
 #include "transaction/transaction_call.h"
 #include "transaction/transaction_options.h"
@@ -32,6 +33,7 @@ struct Surroundings {
   replica::Replica& replica;
   sql::ReadPool& pool;
   Gate& gate;
+  RowLocks& row_locks;
   sql::Statements& statements;
   const Clock& clock;
   sql::EncoderChoice encoders;

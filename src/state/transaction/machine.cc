@@ -4,6 +4,7 @@
 //   3. A read-only transaction neither writes nor locks, and a concurrent one does not have the lock.
 //   4. After it has yielded the lock, only ROLLBACK runs until its earlier statements have been repeated with the lock.
 //   5. A writer without a transcript is not concurrent, because nothing could validate it.
+//   6. With row locks, each statement has its tables locked anew, so that its view has the latest commits to them.
 #include "transaction/machine.h"
 
 #include <sqlite3.h>
@@ -33,7 +34,7 @@ constexpr const char* kPragmaTooLate = "PRAGMA concurrent must come before the f
 
 State Machine::request(std::size_t statements_so_far) {
   RQ_ASSERT(state_ == State::Idle);
-  if (snapshot_ >= Snapshot::UnusedView) {
+  if (snapshot_ >= Snapshot::UnusedView && !locks_rows()) {
     const bool is_unused = used_.used.empty() && statements_so_far <= kRefreshedStatementsMax;
     snapshot_ = is_unused ? Snapshot::UnusedView : Snapshot::View;
   }
@@ -54,7 +55,7 @@ State Machine::statement(Statement kind) {
 
 // With the write lock, the gate makes each statement wait for all writes to its tables.
 State Machine::prepare() {
-  if (snapshot_ == Snapshot::None) return enter(State::Confirming);
+  if (snapshot_ == Snapshot::None) return enter(locks_rows() ? State::LockingRows : State::Confirming);
   if (snapshot_ == Snapshot::UnusedView && statement_ == Statement::Other)
     return enter(has_lock() ? State::Refreshing : State::AwaitingWrites);
   return enter(snapshot_ == Snapshot::Reader ? State::Reading : State::Compiling);
@@ -93,7 +94,33 @@ void Machine::yielded() {
   lock_ = Lock::Yielded;
 }
 
+void Machine::use_row_locks() {
+  RQ_ASSERT(mode_ == Mode::ReadCommitted && lock_ == Lock::None);
+  rows_ = Rows::Shared;
+}
+
+State Machine::repeat() {
+  RQ_ASSERT(locks_rows() && statement_);
+  snapshot_ = Snapshot::None;
+  use_ = moved_for_ = std::nullopt;
+  return enter(State::LockingRows);
+}
+
+State Machine::rows_locked() {
+  RQ_ASSERT(state_ == State::LockingRows);
+  return enter(State::Confirming);
+}
+
+State Machine::locked_exclusively() {
+  RQ_ASSERT(state_ == State::LockingRows);
+  rows_ = Rows::Exclusive;
+  used_.used.add_all();
+  has_transcript_ = false;
+  return enter(State::LockingTables);
+}
+
 State Machine::confirmed() {
+  if (state_ == State::ConfirmingEnd) return enter(State::Ended);
   RQ_ASSERT(state_ == State::Confirming);
   return enter(has_lock() ? State::Pinning : State::AwaitingWrites);
 }
@@ -143,6 +170,7 @@ State Machine::compiled(const sql::TableUse& use, Needs needs) {
   const bool writes = is_writing();
   if (writes && mode_ == Mode::ReadOnly) return reject(SQLITE_READONLY, "attempt to write a readonly database");
   if (!uses_tables || mode_ == Mode::ReadOnly) return enter(State::Executing);
+  if (locks_rows()) return enter(moved_for_ && moved_for_->covers(use) ? State::Executing : State::LockingTables);
   if (has_lock())
     return enter(lock_ == Lock::WithTables && used_.covers(use) ? State::Executing : State::LockingTables);
   // More than rows cannot be repeated within a batch, and a returned key would nearly always differ in the repeat.
@@ -152,7 +180,7 @@ State Machine::compiled(const sql::TableUse& use, Needs needs) {
 }
 
 sql::TableUse Machine::tables() const {
-  sql::TableUse all = used_;
+  sql::TableUse all = locks_rows() ? sql::TableUse() : used_;
   if (use_) all.add(*use_);
   return all;
 }
@@ -161,9 +189,9 @@ State Machine::tables_locked(Gate::View view) {
   RQ_ASSERT(state_ == State::LockingTables);
   // The gate also counts writes without tables, but nothing has changed since all were locked.
   const bool is_final = !has_transcript_ && lock_ == Lock::WithTables && used_.used.is_all();
-  if (view == Gate::View::Move && !is_final) return enter(State::Moving);
+  if (view == Gate::View::Move && !is_final && has_snapshot()) return enter(State::Moving);
   lock_ = Lock::WithTables;
-  return enter(use_ ? State::Executing : State::Compiling);
+  return enter(use_ ? State::Executing : has_snapshot() ? State::Compiling : State::Confirming);
 }
 
 State Machine::moved(const std::optional<Error>& conflict) {
@@ -171,7 +199,7 @@ State Machine::moved(const std::optional<Error>& conflict) {
   if (!conflict) {
     lock_ = Lock::WithTables;
     snapshot_ = Snapshot::View;
-    use_.reset();  // the schema may be another
+    moved_for_ = std::exchange(use_, std::nullopt);  // the schema may be another
     return enter(State::Compiling);
   }
   if (lock_ == Lock::Retaken) return abort({Errc::TransactionTimeout, kChangedAfterYield});
@@ -187,6 +215,7 @@ State Machine::executed(Went went, bool has_changes) {
   writes_ += is_writing() ? 1U : 0U;
   used_.add(*use_);
   if (went == Went::Well || went == Went::Failed) return end_statement(State::Dispatching);
+  if (went == Went::Commit && !has_changes && rows_ != Rows::Unused) return end_statement(State::ConfirmingEnd);
   if (went != Went::Commit || !has_changes) return end_statement(State::Ended);
   if (mode_ == Mode::Concurrent) return end_statement(State::Validating);
   if (!has_lock()) return abort({Errc::Internal, "a transaction wrote without holding the write lock"});
@@ -213,7 +242,7 @@ State Machine::abort(Error why) {
 State Machine::end_statement(State next) {
   if (statement_ && !is_setting()) has_only_settings_ = false;
   statement_.reset();
-  use_.reset();
+  use_ = moved_for_ = std::nullopt;
   return enter(next);
 }
 
@@ -229,6 +258,7 @@ State Machine::enter(State next) {
   if (mode_ == Mode::ReadOnly || mode_ == Mode::Concurrent) RQ_ASSERT(lock_ == Lock::None);
   if (next == State::Executing && (lock_ == Lock::Yielded || lock_ == Lock::Retaken))
     RQ_ASSERT(statement_ == Statement::Rollback);
+  if (next == State::Moving) RQ_ASSERT(rows_ != Rows::Exclusive);
   if (!has_transcript_ && writes_ != 0) RQ_ASSERT(lock_ == Lock::WithTables);
   return next;
 }

@@ -34,17 +34,19 @@ enum class State : std::uint8_t {
   Idle,            // between requests: request()
   Dispatching,     // look at the next statement: statement(), make_concurrent(), reject(), request_ended()
   Locking,         // wait for the write lock: locked(), refused()
+  LockingRows,     // wait without a snapshot: rows_locked(), locked_exclusively(), repeat(), reject()
   Confirming,      // that this node is the leader: confirmed()
   AwaitingWrites,  // the abandoned ones that the request would see: writes_awaited()
   Pinning,         // take a snapshot: pinned()
   Reading,         // run a plain query on the snapshot itself: read(), needs_view(), reject()
   OpeningView,     // on the snapshot: view_opened()
   Refreshing,      // move a view that has not been used to the present, if that is possible: view_opened()
-  Compiling,       // find the statement's tables: compiled(), drop_transcript(), reject()
+  Compiling,       // find the statement's tables: compiled(), drop_transcript(), reject(), repeat()
   LockingTables,   // those of tables(): tables_locked()
   Moving,          // repeat the earlier statements in a new view: moved()
-  Executing,       // in the view: executed(), refused()
+  Executing,       // in the view: executed(), refused(), repeat()
   Rejecting,       // fail the statement with rejection(): rejected()
+  ConfirmingEnd,   // that this node is still the leader, and so the row locks were valid: confirmed()
   Committing,      // propose the view's unit
   Validating,      // submit the view's transcript to the committer
   Ended,           // by a rollback, or by a COMMIT without changes
@@ -89,15 +91,25 @@ class Machine {
   // The gate has taken the lock while may_yield(). The next statement waits for it again. The state stays the same.
   void yielded();
 
+  // Row locks (row_transaction.h). The transaction then shares the write lock.
+  void use_row_locks();  // before the first request
+  State repeat();        // the statement has to run again, in a new view
+  State rows_locked();
+  State locked_exclusively();  // it continues like one that has the write lock and all tables
+  [[nodiscard]] bool locks_rows() const { return rows_ == Rows::Shared; }
+  [[nodiscard]] bool has_snapshot() const { return snapshot_ != Snapshot::None; }
+
   [[nodiscard]] State state() const { return state_; }
   [[nodiscard]] Mode mode() const { return mode_; }
   [[nodiscard]] bool has_lock() const { return lock_ >= Lock::AtBegin; }
   [[nodiscard]] bool has_yielded() const { return lock_ == Lock::Yielded; }
-  [[nodiscard]] bool may_yield() const { return has_lock() && writes_ == 0 && !is_writing() && has_transcript_; }
+  [[nodiscard]] bool may_yield() const {
+    return has_lock() && writes_ == 0 && !is_writing() && has_transcript_ && !locks_rows();
+  }
   [[nodiscard]] bool has_transcript() const { return has_transcript_; }
   [[nodiscard]] std::size_t writes() const { return writes_; }       // statements
   [[nodiscard]] const sql::TableUse& used() const { return used_; }  // by the statements that have run
-  [[nodiscard]] sql::TableUse tables() const;                        // the same with the present one
+  [[nodiscard]] sql::TableUse tables() const;                        // those that the present one has to lock
   [[nodiscard]] bool is_in_statement() const { return statement_.has_value(); }
   [[nodiscard]] bool is_setting() const { return statement_ == Statement::Setting; }
   [[nodiscard]] bool is_initial_setting() const { return is_setting() && has_only_settings_; }
@@ -126,6 +138,7 @@ class Machine {
     UnusedView,  // of an earlier request, and no statement has used a table in it
     View,
   };
+  enum class Rows : std::uint8_t { Unused, Shared, Exclusive };
 
   State prepare();
   State end_statement(State next);
@@ -135,8 +148,10 @@ class Machine {
   Mode mode_;
   Lock lock_ = Lock::None;
   Snapshot snapshot_ = Snapshot::None;
-  std::optional<Statement> statement_;  // in progress
-  std::optional<sql::TableUse> use_;    // of that statement, once it is compiled
+  Rows rows_ = Rows::Unused;
+  std::optional<Statement> statement_;      // in progress
+  std::optional<sql::TableUse> use_;        // of that statement, once it is compiled
+  std::optional<sql::TableUse> moved_for_;  // the tables for which it has moved the view
   sql::TableUse used_;
   std::size_t writes_ = 0;
   bool has_only_settings_ = true;

@@ -21,6 +21,7 @@
 #include "sql/result_writer.h"
 #include "sql/short_reads.h"
 #include "sql/tuning.h"
+#include "transaction/replayed_choices.h"
 
 namespace rq::transaction {
 namespace {
@@ -132,7 +133,7 @@ OpenTransaction::OpenTransaction(Ground& ground, const TransactionCall& first,
                                  std::function<void(const std::optional<Error>&)> over)
     : ground_(ground), key_(first.ticket.key(first.user)), user_(first.user), opened_(first.begun),
       since_(first.ticket.since), replayable_(first.request.session().replayable()), over_(std::move(over)),
-      machine_(mode_of(first)), workspace_(ground, first.counters),
+      machine_(mode_of(first)), workspace_(ground, first.counters), row_locks_(choose_row_locks(first)),
       leadership_(ground, opened_, first.options.linearizable_timeout),
       profile_{.is_driver = first.options.numbered,
                .is_read_committed = machine_.mode() == Mode::ReadCommitted,
@@ -167,7 +168,7 @@ bool OpenTransaction::run(const std::shared_ptr<TransactionCall>& call) {
   const pb::Request& request = call->request;
   if (!request.statements().empty()) rows_.reset();
   const executor::PrivateView* const view = workspace_.view();
-  if (workspace_.reader() && (view == nullptr || !view->changed()) && !machine_.has_yielded() &&
+  if (workspace_.reader() && (view == nullptr || !view->changed()) && !machine_.has_yielded() && !row_locks_ &&
       request.kind() != pb::Request::EXECUTE && is_commit(request)) {
     results().nothing({});  // nothing is left to check, so another thread would only add to the time
     at_ = 1;
@@ -220,18 +221,6 @@ bool OpenTransaction::leave_network_thread() {
   return false;
 }
 
-// `ask` leads to one call of wake(), usually after an event of the machine. Whoever comes second continues.
-template <class Ask>
-bool OpenTransaction::wait(Ask&& ask) {
-  if (queues_) {
-    waits_since_ = ground_.clock.now();
-    until_ = SteadyTime::max();
-  }
-  meeting_.arrange();
-  std::forward<Ask>(ask)();
-  return meeting_.is_second();
-}
-
 void OpenTransaction::wake() {
   if (!meeting_.is_second()) return;
   thread_ = Thread::Other;
@@ -251,6 +240,7 @@ bool OpenTransaction::step() {
     until_ = started_ + allowance_.lifetime;
   }
   if (turn_ && !machine_.has_lock()) leave_turn();
+  if (row_locks_ && !machine_.has_snapshot()) workspace_.release();
   if (is_aborted() && machine_.state() < State::Committing) machine_.abort({});
   switch (machine_.state()) {
     case State::Idle:
@@ -259,6 +249,10 @@ bool OpenTransaction::step() {
       return dispatch();
     case State::Locking:
       return lock();
+    case State::LockingRows:
+      return lock_rows();
+    case State::ConfirmingEnd:
+      return confirm_end();
     case State::Confirming:
       return confirm();
     case State::AwaitingWrites:
@@ -268,10 +262,10 @@ bool OpenTransaction::step() {
     case State::Reading:
       return read();
     case State::OpeningView:
-      return open_view();
+      return row_locks_ ? restore_view() : open_view();
     case State::Refreshing:
     case State::Moving:
-      return move_view();
+      return row_locks_ ? restore_view() : move_view();
     case State::Compiling:
       return compile();
     case State::LockingTables:
@@ -307,6 +301,13 @@ bool OpenTransaction::dispatch() {
       return ++at_, true;
     }
   }
+  if (row_locks_ && !machine_.has_snapshot() && is_rollback(text)) {  // it must not wait for a new view
+    results().nothing({});
+    ++at_;
+    ++ground_.counts.rolled_back;
+    rolled_back_by_client_ = true;
+    return report_end();
+  }
   statement_.Clear();
   statement_.set_kind(request.kind());
   statement_.set_render(request.render());
@@ -315,6 +316,10 @@ bool OpenTransaction::dispatch() {
   if (request.has_readable()) *statement_.mutable_readable() = request.readable();
   *statement_.add_statements() = text;
   machine_.statement(kind_of(text));
+  if (machine_.locks_rows()) {
+    const std::string& choices = request.session().row_choices();
+    row_locks_->begin_statement(statement_, choices.empty() ? std::nullopt : find_choices(choices, new_context().seed));
+  }
   return true;
 }
 
@@ -336,6 +341,7 @@ bool OpenTransaction::report_rejection() {
 
 bool OpenTransaction::lock() {
   if (const std::optional<Error> refusal = ground_.refuses_writes()) return machine_.refused(*refusal), true;
+  if (row_locks_ && !ground_.slots.take(this)) return wait_for_slot();
   if (workspace_.reader()) return wait([this] { queue_for_lock(); });
   // It waits for the WAL now rather than with the write lock, which the open transactions may need in order to end.
   return wait([this] {
@@ -348,6 +354,7 @@ void OpenTransaction::queue_for_lock() {
     const Errc code = command::ends_transaction(why.code) ? why.code : Errc::TransactionTimeout;
     if (const auto self = weak.lock()) self->end({.code = code, .detail = why.detail, .cause = why.cause});
   });
+  if (row_locks_) row_locks_->share(*turn);
   {
     const std::lock_guard lock(mutex_);
     latest_turn_ = turn;
@@ -385,6 +392,7 @@ bool OpenTransaction::lock_tables() {
 void OpenTransaction::set_working(bool working) {
   using Activity = Gate::Turn::Activity;
   if (!turn_) return;
+  if (row_locks_ && working) turn_->set_replaying(call_->request.session().replay());
   const Activity busy = allowance_.is_extended ? Activity::Progressing : Activity::Working;
   const Activity idle = allowance_.yields && machine_.may_yield() ? Activity::Yielding : Activity::Idle;
   if (turn_->set_activity(working ? busy : idle) == Gate::Turn::Standing::Yielded) machine_.yielded();
@@ -445,14 +453,16 @@ bool OpenTransaction::misses_abandoned_write() {
          sql::queried_tables(workspace_.reader()->reader().connection(), statement_).meets(unseen_);
 }
 
+bool OpenTransaction::wait_for_slot() {
+  return wait([this] {
+    if (ground_.slots.take(this, [self = shared_from_this()] { self->wake(); })) return wake();
+    if (is_aborted()) ground_.slots.release(this);
+  });
+}
+
 // The holder of the write lock is never refused or delayed, because others may need it to end.
 bool OpenTransaction::pin() {
-  if (!machine_.has_lock() && !ground_.slots.take(this)) {
-    return wait([this] {
-      if (ground_.slots.take(this, [self = shared_from_this()] { self->wake(); })) return wake();
-      if (is_aborted()) ground_.slots.release(this);
-    });
-  }
+  if (!machine_.has_lock() && !ground_.slots.take(this)) return wait_for_slot();
   if (!workspace_.reserve_connections(machine_.mode()) && !machine_.has_lock()) return abort(overloaded(kNoMemory));
   if (thread_ == Thread::Network && ground_.wal_limit.admits(WalLimit::Reader::Transaction)) {
     if (Result<sql::PinnedRead> pinned = ground_.pool.pin()) {
@@ -567,28 +577,33 @@ bool OpenTransaction::fetch_rows() {
   return true;
 }
 
+// False: the machine has had an event instead.
+bool OpenTransaction::has_room_for(const pb::Statement& text) {
+  executor::PrivateView& view = *workspace_.view();
+  const TransactionLimits& limits = ground_.options.limits;
+  const RowTransaction::Total earlier = row_locks_ ? row_locks_->in_earlier_views() : RowTransaction::Total();
+  if (limits.statements != 0 && earlier.texts + view.texts() >= limits.statements)
+    return !reject(SQLITE_FULL, kTooMuch);
+  if (earlier.bytes + view.text_bytes() + text.ByteSizeLong() > limits.bytes) return !reject(SQLITE_FULL, kTooLarge);
+  using Room = Workspace::Room;
+  const Room room = machine_.locks_rows() ? workspace_.reserve_for_rows(text, *row_locks_)
+                                          : workspace_.reserve_for(text, machine_);
+  // It ends the transaction: a script that continues after errors would commit a part that depends on the load.
+  if (room == Room::None) abort(workspace_.lack_of_room(text));
+  if (room == Room::OnlyWithoutTranscript && machine_.drop_transcript() == State::Compiling) view.drop_transcript();
+  return room == Room::Enough;
+}
+
 bool OpenTransaction::compile() {
   const pb::Statement& text = statement_.statements(0);
-  executor::PrivateView& view = *workspace_.view();
   if (thread_ == Thread::Network && !unseen_.empty()) return leave_network_thread();
   if (misses_abandoned_write()) return reject(SQLITE_BUSY, kUnseenWrite);
-  if (machine_.is_control()) {
-    if (continues_after_end(text.sql())) return reject(SQLITE_ERROR, kAfterEnd);
-  } else {
-    const TransactionLimits& limits = ground_.options.limits;
-    if (limits.statements != 0 && view.texts() >= limits.statements) return reject(SQLITE_FULL, kTooMuch);
-    if (view.text_bytes() + text.ByteSizeLong() > limits.bytes) return reject(SQLITE_FULL, kTooLarge);
-    const Workspace::Room room = workspace_.reserve_for(text, machine_);
-    // It ends the transaction: a script that continues after errors would commit a part that depends on the load.
-    if (room == Workspace::Room::None) return abort(workspace_.lack_of_room(text));
-    if (room == Workspace::Room::OnlyWithoutTranscript) {
-      if (machine_.drop_transcript() == State::Compiling) view.drop_transcript();
-      return true;
-    }
-  }
+  if (machine_.is_control() && continues_after_end(text.sql())) return reject(SQLITE_ERROR, kAfterEnd);
+  if (!machine_.is_control() && !has_room_for(text)) return true;
   const auto find = [this] { return machine_.is_setting() ? sql::TableUse() : workspace_.tables_of(statement_); };
   const std::optional<sql::TableUse> use = thread_ == Thread::Network ? sql::with_short_compiles(find) : find();
   if (!use) return leave_network_thread();
+  if (machine_.locks_rows()) return row_locks_->compiled(*use), true;
   machine_.compiled(*use,
                     {.lock = call_->request.session().locks(), .rowid = command::needs_insert_id(statement_.render())});
   if (machine_.mode() == Mode::Concurrent && machine_.is_writing()) {
@@ -621,11 +636,13 @@ bool OpenTransaction::execute() {
   const command::Outcome none;
   call_->progress.begin(at_, none, ground_.clock.now());
   Result<std::optional<executor::PrivateView::Ran>> ran = workspace_.view()->run_if_short(
-      statement_, new_context(), machine_.is_initial_setting());
+      statement_, begin_run(), machine_.is_initial_setting());
   call_->progress.end(ran && *ran ? (*ran)->outcome : none, ground_.clock.now());
+  if (machine_.locks_rows()) row_locks_->stop_recording();
   if (!ran) return abort(ran.error());
   if (*ran) return executed(**std::move(ran));
   is_short_ = false;
+  if (machine_.locks_rows()) row_locks_->end_run(*workspace_.view(), std::nullopt);
   return true;
 }
 
@@ -643,8 +660,9 @@ bool OpenTransaction::execute_in_pool() {
   Result<executor::PrivateView::Ran> ran = [&] {
     const Cancellation cancellation(*this, *call_);
     limits.cancellation = &cancellation;
-    return view.run(std::move(statement_), new_context(), limits, machine_.is_initial_setting());
+    return view.run(std::move(statement_), begin_run(), limits, machine_.is_initial_setting());
   }();
+  if (machine_.locks_rows()) row_locks_->stop_recording();
   if (!is_work) set_working(true);
   const SteadyTime now = ground_.clock.now();
   call_->progress.end(ran ? ran->outcome : none, now);
@@ -665,6 +683,7 @@ bool OpenTransaction::executed(Result<executor::PrivateView::Ran>&& ran) {
   if (!ran) return abort(ran.error());
   // It may have met pages that were lost meanwhile.
   if (std::optional<Error> refusal = ground_.refuses()) return abort(*std::move(refusal));
+  if (machine_.locks_rows() && !end_run(ran->went)) return true;
   const executor::PrivateView& view = *workspace_.view();
   const bool undone = ran->went == Went::Rollback || ran->went == Went::Lost;
   counters_ = view.counters();
@@ -886,6 +905,7 @@ SteadyTime OpenTransaction::check(SteadyTime now) {
   const SteadyTime until = until_;
   if (until <= now) return expire(kTooLong), SteadyTime::max();
   end_if_revoked();
+  if (row_wait_until_.load() <= now) ground_.row_locks.table().cancel_wait(row_locks_->owner());
   std::unique_lock lock(mutex_);
   const bool is_gone = queues_ && call_ && life_ == Life::Open && call_->canceled();
   lock.unlock();
@@ -932,7 +952,10 @@ bool OpenTransaction::client_gone() const {
 TransactionFacts OpenTransaction::facts() const {
   using Shown = TransactionFacts::State;
   TransactionFacts facts{.key = key_, .user = user_, .age = ground_.clock.now() - opened_};
-  facts.holds_write_lock = has_turn();
+  facts.row_owner = row_locks_ ? row_locks_->owner() : 0;
+  const bool is_exclusive = !row_locks_ || ground_.row_locks.table().holds(facts.row_owner, kExclusiveDatabase);
+  (is_exclusive ? facts.holds_write_lock : facts.holds_row_locks) = has_turn();
+  facts.blocked_by = ground_.row_locks.table().blockers(facts.row_owner);
   const std::lock_guard lock(mutex_);
   facts.sql = last_sql_;
   if (call_) {

@@ -35,7 +35,9 @@ struct TransactionFacts {
   std::string sql;  // the beginning of its current or last statement, with its values
   State state = State::Idle;
   std::chrono::nanoseconds age{0};
-  bool holds_write_lock = false;
+  bool holds_write_lock = false, holds_row_locks = false;
+  LockTable::Owner row_owner = 0;  // 0: it has no row locks
+  std::vector<LockTable::Owner> blocked_by = {};
 };
 
 class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
@@ -76,6 +78,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   };
   enum class Thread : std::uint8_t { Network, Other };  // that is on the request; the first must not be held up
 
+  std::unique_ptr<RowTransaction> choose_row_locks(const TransactionCall& first);
   std::optional<Error> admit(const std::shared_ptr<TransactionCall>& call);
   void go_on();    // on this thread
   void proceed();  // on one that may run any state
@@ -91,12 +94,15 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   // One for each state.
   bool dispatch();
   bool lock();
+  bool lock_rows();
   bool confirm();
+  bool confirm_end();
   bool await_writes();
   bool pin();
   bool read();
   bool open_view();
   bool move_view();
+  bool restore_view();
   bool compile();
   bool lock_tables();
   bool execute();
@@ -108,11 +114,15 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool report_abort(Error why);
 
   void queue_for_lock();
+  bool wait_for_slot();
+  bool has_room_for(const pb::Statement& text);
   void take_connection();
   bool waits_again(const Error& why) const;
   bool misses_abandoned_write();
   bool fetch_rows();
   bool execute_in_pool();
+  bool end_run(executor::PrivateView::Went went);
+  executor::PrivateView::Context begin_run();
   bool executed(Result<executor::PrivateView::Ran>&& ran);
   executor::PrivateView::Context new_context();
   executor::PrivateView::Limits view_limits();
@@ -144,6 +154,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   // Of the thread that is on the request.
   Machine machine_;
   Workspace workspace_;
+  const std::unique_ptr<RowTransaction> row_locks_;  // null: it does not use them
   LeadershipCheck leadership_;
   Profile profile_;
   Allowance allowance_;
@@ -174,9 +185,21 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
 
   // For other threads.
   std::atomic<Life> life_{Life::Open};
-  std::atomic<SteadyTime> until_{SteadyTime::max()};
+  std::atomic<SteadyTime> until_{SteadyTime::max()}, row_wait_until_{SteadyTime::max()};
   std::atomic<bool> reads_{false}, outlasts_wal_limit_{false}, rolled_back_by_client_{false};
   std::atomic<RaftId> via_, relay_;
 };
+
+// `ask` leads to one call of wake(), usually after an event of the machine. Whoever comes second continues.
+template <class Ask>
+bool OpenTransaction::wait(Ask&& ask) {
+  if (queues_) {
+    waits_since_ = ground_.clock.now();
+    until_ = SteadyTime::max();
+  }
+  meeting_.arrange();
+  std::forward<Ask>(ask)();
+  return meeting_.is_second();
+}
 
 }  // namespace rq::transaction

@@ -7,10 +7,12 @@
 
 #include "base/json_reader.h"
 #include "base/memory_budget.h"
+#include "base/random_bytes.h"
 #include "command/unit.h"
 #include "executor/once.h"
 #include "sql/result_writer.h"
 #include "sql/statement_facts.h"
+#include "transaction/conflict.h"
 
 namespace rq::transaction {
 namespace {
@@ -18,6 +20,7 @@ namespace {
 constexpr auto kEndedKept = std::chrono::minutes(5);
 constexpr std::size_t kEndedMax = 20'000;
 constexpr std::chrono::milliseconds kViewsKept{10'000};
+constexpr auto kTrialTime = std::chrono::seconds(1);  // commits to its tables can wait for a trial run
 
 constexpr std::string_view kUnknown =
     "unknown transaction: it has ended, the leader has changed, or it belongs to another user; this request was not "
@@ -242,6 +245,22 @@ void Transactions::remember(const std::string& key, Ended ended) {
   }
 }
 
+void Transactions::with_trial_view(const std::function<void(const TrialWrite::Snapshot*)>& use) {
+  const Result<> queued = around_.pool.submit_to_keep([this, use](Result<std::shared_ptr<sql::PinnedRead>> reader) {
+    if (!reader) return use(nullptr);
+    Workspace workspace(ground_, {});
+    workspace.set_reader(*std::move(reader));
+    if (!workspace.open_view(Mode::Immediate)) return use(nullptr);
+    const TrialWrite::Snapshot snapshot{.view = *workspace.view(),
+                                        .mark = workspace.mark(),
+                                        .term = workspace.term(),
+                                        .context = {unix_ms(around_.clock.wall()), random_bytes16(ground_.rng)},
+                                        .limits = {.deadline = around_.clock.now() + kTrialTime}};
+    use(&snapshot);
+  });
+  if (!queued) use(nullptr);
+}
+
 // ---- ends
 
 std::vector<std::shared_ptr<OpenTransaction>> Transactions::all() const {
@@ -258,8 +277,8 @@ void Transactions::end_all(const Error& why) {
 }
 
 void Transactions::leadership_ended() {
-  end_all(command::rolled_back(
-      Cause::Failover, "the transaction was rolled back because the leader has changed; retry the transaction"));
+  end_all(leader_changed());
+  around_.row_locks.leadership_ended();
 }
 
 void Transactions::drain(Drained then) {
@@ -308,9 +327,9 @@ std::size_t Transactions::count_via(RaftId member, std::chrono::nanoseconds min_
 void Transactions::release_lock_via(RaftId member) {
   for (const auto& transaction : all())
     if (transaction->replayable() && transaction->came_through(member) && transaction->has_turn())
-      return void(transaction->end(command::rolled_back(
+      transaction->end(command::rolled_back(
           Cause::Disconnect,
-          "the transaction was rolled back because its client's node does not respond; retry the transaction")));
+          "the transaction was rolled back because its client's node does not respond; retry the transaction"));
 }
 
 void Transactions::stop() {
@@ -413,7 +432,8 @@ Transactions::Stats Transactions::stats() const {
               .conflicts = ground_.counts.conflicts,
               .fallbacks = ground_.counts.fallbacks,
               .gate = around_.gate.stats(),
-              .committer = committer_->stats()};
+              .committer = committer_->stats(),
+              .row_locks = around_.row_locks.table().stats()};
   const SteadyTime now = around_.clock.now();
   const std::lock_guard lock(mutex_);
   stats.open = open_.size();

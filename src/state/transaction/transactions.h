@@ -24,6 +24,7 @@
 #include "transaction/committer_host.h"
 #include "transaction/open_transaction.h"
 #include "transaction/transaction_options.h"
+#include "transaction/trial_write.h"
 
 namespace rq::transaction {
 
@@ -37,6 +38,8 @@ class Transactions {
 
   WalLimit& wal_limit() { return wal_limit_; }  // for readers other than transactions, on any node
   AbandonedWrites& abandoned_writes() { return abandoned_writes_; }  // for linearizable queries outside of them
+
+  void with_trial_view(const std::function<void(const TrialWrite::Snapshot*)>& use);  // TrialWrite::Host::with_view
 
   void leadership_ended();  // ends all
   // Before a leadership transfer: calls `then` when no transaction is open, or after TransactionOptions::drain. New
@@ -60,6 +63,7 @@ class Transactions {
     std::int64_t conflicts = 0, fallbacks = 0;
     Gate::Stats gate;
     Committer::Stats committer;
+    LockTable::Stats row_locks;
   };
   Stats stats() const;
   std::vector<TransactionFacts> list() const;

@@ -73,6 +73,12 @@ Result<std::optional<Error>> Workspace::move_view(const Machine& machine, const 
   return conflict;
 }
 
+Result<> Workspace::restore_view(RowTransaction& rows, const executor::PrivateView::Limits& limits) {
+  if (!view_) view_ = ground_.views.take();
+  RQ_CHECK(renew_view());
+  return rows.restore(*view_, mark_, term_, limits);
+}
+
 // What does not compile in the view cannot change anything there, whatever it may do elsewhere.
 sql::TableUse Workspace::tables_of(const pb::Request& statement) {
   const std::uint32_t facts = sql::examine(statement);
@@ -107,6 +113,15 @@ Workspace::Room Workspace::reserve_for(const pb::Statement& statement, const Mac
   if (view_->has_transcript() && view_->texts() != 0 && (!fits || is_long || plain > kTranscriptBytesMax) &&
       executor::apply_rules(view_->settings()) >= executor::kUnitParts)
     return Room::OnlyWithoutTranscript;
+  return fits ? Room::Enough : Room::None;
+}
+
+// Only short statements need the transcript of such a view.
+Workspace::Room Workspace::reserve_for_rows(const pb::Statement& statement, const RowTransaction& rows) {
+  if (view_->texts() >= kTranscriptTextsMax || view_->text_bytes() > kUnreservedBytes) view_->drop_transcript();
+  const std::size_t plain = statement.ByteSizeLong();
+  const bool fits = plain + rows.bytes() <= kUnreservedBytes ||
+                    statement_memory_.try_resize(request_cost(plain) + (2 * rows.bytes()));
   return fits ? Room::Enough : Room::None;
 }
 

@@ -14,6 +14,7 @@
 #include "sql/read_pool.h"
 #include "transaction/ground.h"
 #include "transaction/machine.h"
+#include "transaction/row_transaction.h"
 
 namespace rq::transaction {
 
@@ -28,6 +29,7 @@ class Workspace {
   [[nodiscard]] const std::shared_ptr<sql::PinnedRead>& reader() const { return reader_; }  // null: no snapshot yet
   [[nodiscard]] executor::PrivateView* view() const { return view_.get(); }                 // null: none yet
   [[nodiscard]] const Gate::Mark& mark() const { return mark_; }                            // of the view
+  [[nodiscard]] Term term() const { return term_; }
   [[nodiscard]] pb::Request unit(const std::string& key) const { return view_->unit(term_, key); }
   [[nodiscard]] std::size_t statements() const { return view_ ? view_->texts() : 0; }
 
@@ -36,11 +38,14 @@ class Workspace {
   Result<> open_view(Mode mode);
   // A newer view replaces this one if all earlier statements have the same results in it. Otherwise it returns why.
   Result<std::optional<Error>> move_view(const Machine& machine, const executor::PrivateView::Limits& limits);
+  // With row locks, in place of those two: a view of the present, with the transaction's changes.
+  Result<> restore_view(RowTransaction& rows, const executor::PrivateView::Limits& limits);
   sql::TableUse tables_of(const pb::Request& statement);
   void measure_schema();  // only while the view has the committed schema
 
   enum class Room : std::uint8_t { Enough, OnlyWithoutTranscript, None };
   Room reserve_for(const pb::Statement& statement, const Machine& machine);
+  Room reserve_for_rows(const pb::Statement& statement, const RowTransaction& rows);
   [[nodiscard]] Error lack_of_room(const pb::Statement& statement) const;
 
   void release_view();  // and its files, which may have filled the disk

@@ -1,0 +1,266 @@
+// Invariants, whenever the mutex is free
+//   1. The modes of two holders of a key do not conflict.
+//   2. No cycle of waiters waits for each other's locks. Only a new wait can close one.
+//   3. No waiter could be granted its locks. With 2, each waiter therefore depends on an owner that does not wait.
+#include "transaction/lock_table.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/assert.h"
+
+namespace rq::transaction {
+
+// Holds the mutex, and afterward makes the calls that have become due.
+class LockTable::Guard {
+ public:
+  Guard(LockTable& table, Owner owner) : table_(table), lock_(table.mutex_) {
+    if (const auto found = table.parties_.find(owner); found != table.parties_.end()) party_ = &found->second;
+  }
+  ~Guard() {
+    const std::vector<std::function<void()>> wakeups = std::exchange(table_.wakeups_, {});
+    lock_.unlock();
+    for (const auto& wake : wakeups) wake();
+  }
+  Guard(const Guard&) = delete;
+  Guard& operator=(const Guard&) = delete;
+  [[nodiscard]] Party* party() const { return party_; }  // null: it is closed
+
+ private:
+  LockTable& table_;
+  std::unique_lock<std::mutex> lock_;
+  Party* party_ = nullptr;
+};
+
+LockTable::Owner LockTable::open() {
+  const std::lock_guard lock(mutex_);
+  const Owner owner = ++last_number_;
+  return parties_[owner].owner = owner;
+}
+
+void LockTable::close(Owner owner, bool committed) {
+  const Guard guard(*this, owner);
+  Party* const party = guard.party();
+  if (party == nullptr) return;
+  if (party->wait.wake) end_wait(*party, {.reason = Wakeup::Reason::Canceled});
+  if (committed) {
+    const auto locks = std::make_shared<LockSet>();
+    for (const RowLock& lock : party->held) (*locks)[lock.key] |= lock.modes;
+    for (auto& [id, other] : parties_)
+      if (other.is_running) other.commits.push_back(locks);
+  }
+  release_after(*party, 0);
+  parties_.erase(owner);
+  grant_waiters();
+}
+
+void LockTable::begin_run(Owner owner) {
+  const Guard guard(*this, owner);
+  if (guard.party() == nullptr) return;
+  guard.party()->is_running = true;
+  guard.party()->commits.clear();
+}
+
+LockTable::Attempt LockTable::try_lock(Owner owner, Locks locks, Order order) {
+  const Guard guard(*this, owner);
+  Party* const party = guard.party();
+  if (party == nullptr) return Attempt::Blocked;
+  RQ_ASSERT(party->is_running);
+  const LockSet wanted = missing(*party, locks);
+  if (!can_grant(*party, wanted, order)) return Attempt::Blocked;
+  for (const auto& [key, modes] : wanted) grant(*party, {key, modes});
+  for (const std::shared_ptr<const LockSet>& commit : party->commits)
+    for (const auto& [key, modes] : wanted)
+      if (const auto had = commit->find(key); had != commit->end() && RowLock::conflict(had->second, modes))
+        return Attempt::Stale;
+  return Attempt::Granted;
+}
+
+bool LockTable::is_available(Owner owner, const RowLock& lock) const {
+  const std::lock_guard guard(mutex_);
+  const auto found = holders_.find(lock.key);
+  return found == holders_.end() || std::ranges::none_of(found->second, [&](const Holder& holder) {
+           return holder.party->owner != owner && RowLock::conflict(holder.modes, lock.modes);
+         });
+}
+
+void LockTable::wait(Owner owner, Locks locks, Wait wait) {
+  const Guard guard(*this, owner);
+  Party* const party = guard.party();
+  if (party == nullptr) {
+    wakeups_.emplace_back(std::bind_front(std::move(wait.wake), Wakeup{.reason = Wakeup::Reason::Canceled}));
+    return;
+  }
+  RQ_ASSERT(!party->wait.wake);
+  release_after(*party, wait.keeps);
+  party->is_running = false;
+  party->wanted = missing(*party, locks);
+  party->wait = std::move(wait);
+  party->rank = std::min(party->rank, ++last_number_);
+  queue_.emplace(party->rank, party);
+  break_deadlocks(*party);
+  grant_waiters();
+  stats_.waits += party->wait.wake ? 1U : 0U;
+}
+
+void LockTable::cancel_wait(Owner owner) {
+  const Guard guard(*this, owner);
+  if (guard.party() == nullptr || !guard.party()->wait.wake) return;
+  end_wait(*guard.party(), {.reason = Wakeup::Reason::Canceled});
+  grant_waiters();
+}
+
+std::size_t LockTable::end_statement(Owner owner, std::size_t keeps, Locks locks) {
+  const Guard guard(*this, owner);
+  Party* const party = guard.party();
+  if (party == nullptr) return keeps;
+  const bool releases = party->held.size() > keeps;
+  release_after(*party, keeps);
+  for (const RowLock& lock : locks)
+    grant(*party, {lock.key, static_cast<RowLock::Modes>(lock.modes & ~RowLock::kProbe)});
+  party->is_running = false;
+  party->commits.clear();
+  party->rank = UINT64_MAX;
+  if (releases) grant_waiters();
+  return party->held.size();
+}
+
+bool LockTable::holds(Owner owner, const RowLock& lock) const {
+  const std::lock_guard guard(mutex_);
+  const auto found = parties_.find(owner);
+  return found != parties_.end() && missing(found->second, {&lock, 1}).empty();
+}
+
+std::vector<LockTable::Owner> LockTable::blockers(Owner owner) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = parties_.find(owner);
+  if (found == parties_.end()) return {};
+  Parties others = holders_against(found->second, found->second.wanted);
+  if (others.empty()) others = waiters_against(found->second, found->second.wanted);
+  std::vector<Owner> owners(others.size());
+  std::ranges::transform(others, owners.begin(), &Party::owner);
+  return owners;
+}
+
+LockTable::Stats LockTable::stats() const {
+  const std::lock_guard lock(mutex_);
+  return {.locks = holders_.size(), .waiting = queue_.size(), .waits = stats_.waits, .deadlocks = stats_.deadlocks};
+}
+
+// ---- who waits for whom
+
+LockTable::LockSet LockTable::missing(const Party& party, Locks locks) const {
+  LockSet wanted;
+  for (RowLock lock : locks) {
+    if (const auto found = holders_.find(lock.key); found != holders_.end())
+      if (const auto own = std::ranges::find(found->second, &party, &Holder::party); own != found->second.end())
+        lock.modes &= static_cast<RowLock::Modes>(~own->modes);
+    if (lock.modes != 0) wanted[lock.key] |= lock.modes;
+  }
+  return wanted;
+}
+
+LockTable::Parties LockTable::holders_against(const Party& party, const LockSet& wanted) const {
+  Parties others;
+  for (const auto& [key, modes] : wanted) {
+    const auto found = holders_.find(key);
+    if (found == holders_.end()) continue;
+    for (const Holder& holder : found->second)
+      if (holder.party != &party && RowLock::conflict(holder.modes, modes) &&
+          std::ranges::count(others, holder.party) == 0)
+        others.push_back(holder.party);
+  }
+  return others;
+}
+
+LockTable::Parties LockTable::waiters_against(const Party& party, const LockSet& wanted) const {
+  Parties others;
+  for (auto earlier = queue_.begin(); earlier != queue_.end() && earlier->first < party.rank; ++earlier) {
+    const auto conflicts = [&theirs = earlier->second->wanted](const auto& lock) {
+      const auto found = theirs.find(lock.first);
+      return found != theirs.end() && RowLock::conflict(found->second, lock.second);
+    };
+    if (std::ranges::any_of(wanted, conflicts)) others.push_back(earlier->second);
+  }
+  return others;
+}
+
+// The waiters through which `from` waits for `to`, in reverse order and ending with `from`. Empty: it does not.
+LockTable::Parties LockTable::path(Party& from, const Party& to, Order order) const {
+  std::unordered_map<Party*, Party*> previous{{&from, nullptr}};
+  for (Parties open{&from}; !open.empty();) {
+    Party* waiter = open.back();
+    open.pop_back();
+    Parties next = holders_against(*waiter, waiter->wanted);
+    if (order == Order::AfterWaiters)
+      std::ranges::copy(waiters_against(*waiter, waiter->wanted), std::back_inserter(next));
+    if (std::ranges::count(next, &to) != 0) {
+      Parties found;
+      for (; waiter != nullptr; waiter = previous[waiter]) found.push_back(waiter);
+      return found;
+    }
+    for (Party* const other : next)
+      if (other->wait.wake && previous.emplace(other, waiter).second) open.push_back(other);
+  }
+  return {};
+}
+
+// A statement passes an earlier one that is waiting for it.
+bool LockTable::can_grant(const Party& party, const LockSet& wanted, Order order) const {
+  if (!holders_against(party, wanted).empty()) return false;
+  const auto waits_for_it = [&](Party* earlier) { return !path(*earlier, party, order).empty(); };
+  return order == Order::BeforeWaiters || std::ranges::all_of(waiters_against(party, wanted), waits_for_it);
+}
+
+void LockTable::break_deadlocks(Party& last) {
+  while (last.wait.wake && !last.held.empty()) {
+    const Parties cycle = path(last, last, Order::BeforeWaiters);
+    if (cycle.empty()) return;
+    const auto optional = std::ranges::find_if(cycle, [](const Party* one) { return one->wait.is_optional; });
+    stats_.deadlocks += optional == cycle.end() ? 1U : 0U;
+    end_wait(optional == cycle.end() ? last : **optional, {Wakeup::Reason::Deadlock, cycle.front()->wait.sql});
+  }
+}
+
+// ---- changes
+
+void LockTable::grant(Party& party, RowLock lock) {
+  if (lock.modes == 0) return;
+  std::vector<Holder>& holders = holders_[lock.key];
+  for (const Holder& holder : holders)
+    RQ_ASSERT(holder.party == &party || !RowLock::conflict(holder.modes, lock.modes));
+  auto own = std::ranges::find(holders, &party, &Holder::party);
+  if (own == holders.end()) own = holders.insert(own, {&party, 0});
+  lock.modes &= static_cast<RowLock::Modes>(~own->modes);
+  own->modes |= lock.modes;
+  if (lock.modes != 0) party.held.push_back(lock);
+}
+
+void LockTable::release_after(Party& party, std::size_t keeps) {
+  RQ_ASSERT(keeps <= party.held.size());
+  for (; party.held.size() > keeps; party.held.pop_back()) {
+    const auto found = holders_.find(party.held.back().key);
+    const auto own = std::ranges::find(found->second, &party, &Holder::party);
+    own->modes ^= party.held.back().modes;
+    if (own->modes == 0) found->second.erase(own);
+    if (found->second.empty()) holders_.erase(found);
+  }
+}
+
+void LockTable::end_wait(Party& party, Wakeup wakeup) {
+  queue_.erase(party.rank);
+  party.wanted.clear();
+  wakeups_.emplace_back(std::bind_front(std::exchange(party.wait, {}).wake, std::move(wakeup)));
+}
+
+// A grant never helps another waiter, so one pass is enough.
+void LockTable::grant_waiters() {
+  for (auto next = queue_.begin(); next != queue_.end();) {
+    Party& party = *(next++)->second;
+    if (!can_grant(party, party.wanted, Order::AfterWaiters)) continue;
+    for (const auto& [key, modes] : party.wanted) grant(party, {key, modes});
+    end_wait(party, {});
+  }
+}
+
+}  // namespace rq::transaction

@@ -1,0 +1,71 @@
+// The states that an OpenTransaction has only with row locks. RowTransaction makes their decisions.
+#include "executor/settings.h"
+#include "transaction/conflict.h"
+#include "transaction/open_transaction.h"
+#include "transaction/replayed_choices.h"
+
+namespace rq::transaction {
+namespace {
+
+constexpr std::size_t kShortRowLogBytes = 64U << 10;  // a network thread may apply so much to a new view
+
+}  // namespace
+
+std::unique_ptr<RowTransaction> OpenTransaction::choose_row_locks(const TransactionCall& first) {
+  const pb::Session& session = first.request.session();
+  if (machine_.mode() != Mode::ReadCommitted || !session.may_lock_rows() || session.migration_timeout_ms() != 0 ||
+      !executor::row_locks(ground_.settings()) || ground_.row_locks.has_obstacle(ground_.gate.mark()))
+    return nullptr;
+  const RowTransaction::Limits limits{.most = std::min(RowTransaction::Limits().most, process_budget().largest() / 4)};
+  return std::make_unique<RowTransaction>(ground_.row_locks, machine_, limits);
+}
+
+bool OpenTransaction::lock_rows() {
+  if (profile_.busy_timeout_ms != 0)
+    row_wait_until_ = ground_.clock.now() + std::chrono::milliseconds(profile_.busy_timeout_ms);
+  return wait([this] {
+    row_locks_->wait(*turn_, [self = shared_from_this()] {
+      self->row_wait_until_ = SteadyTime::max();
+      self->wake();
+    });
+  });
+}
+
+bool OpenTransaction::restore_view() {
+  if (thread_ == Thread::Network && row_locks_->bytes() > kShortRowLogBytes) return leave_network_thread();
+  if (const Result<> restored = workspace_.restore_view(*row_locks_, view_limits()); !restored)
+    return abort(restored.error());
+  ground_.counts.moved += row_locks_->bytes() != 0 ? 1 : 0;
+  machine_.state() == State::Moving ? machine_.moved(std::nullopt) : machine_.view_opened();
+  return true;
+}
+
+executor::PrivateView::Context OpenTransaction::begin_run() {
+  executor::PrivateView::Context context = new_context();
+  if (machine_.locks_rows()) row_locks_->begin_run(*workspace_.view(), context.wall_ms);
+  return context;
+}
+
+// False: the run does not count.
+bool OpenTransaction::end_run(executor::PrivateView::Went went) {
+  const bool counts = row_locks_->end_run(*workspace_.view(), went);
+  is_short_ = is_short_ && row_locks_->bytes() <= kShortRowLogBytes;
+  if (!counts) statement_ = row_locks_->statement();
+  if (counts && row_locks_->choices() && !call_->request.session().seed().empty())
+    append_choices(outcome_.row_choices, new_context().seed, row_locks_->choices());
+  return counts;
+}
+
+bool OpenTransaction::confirm_end() {
+  return wait([this] {
+    auto confirmed = [self = shared_from_this()](const Result<Index>& index) {
+      const bool leads = index || index.error().cause == Cause::NotApplied;
+      self->ground_.counts.committed += leads ? 1 : 0;
+      leads ? self->machine_.confirmed() : self->machine_.abort(leader_changed());
+      self->wake();
+    };
+    ground_.replica.confirm_query(std::move(confirmed), ground_.clock.now() + call_->options.linearizable_timeout);
+  });
+}
+
+}  // namespace rq::transaction

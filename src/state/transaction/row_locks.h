@@ -1,0 +1,52 @@
+// RowLocks: what the transactions and single writes of one database share while it has PRAGMA row_locks
+// (docs/design/0037-row-locks.md). It must outlive every Gate::Pass.
+//
+// Threads: any. Crash behavior: it stores nothing.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <vector>
+
+#include "executor/private_view.h"
+#include "executor/row_schema.h"
+#include "executor/rowid_counters.h"
+#include "transaction/gate.h"
+#include "transaction/lock_table.h"
+
+namespace rq::transaction {
+
+// Each statement has this lock on the database. A transaction that cannot use row locks takes the second instead.
+inline constexpr RowLock kSharedDatabase{.key = 0, .modes = RowLock::kShare};
+inline constexpr RowLock kExclusiveDatabase{.key = 0, .modes = RowLock::kUpdate};
+
+class RowLocks {
+ public:
+  explicit RowLocks(const Clock& clock) : rowids_(clock) {}
+
+  LockTable& table() { return table_; }
+  executor::RowidCounters& rowids() { return rowids_; }
+
+  // Of a view without changes; `mark` was taken before its snapshot. Null: row locks are off, or it has an obstacle.
+  Result<std::shared_ptr<const executor::RowSchema>> schema_of(executor::PrivateView& view, const Gate::Mark& mark);
+  // Whether the schema is known to have one, so that transactions need not try.
+  [[nodiscard]] bool has_obstacle(const Gate::Mark& now) const;
+  void leadership_ended();
+
+  // Before a proposal: if `wanted` is granted, adds and tries the locks that keep the tables of `use.used` as they are
+  // until then, and that announce a change of `use.written`. A wait for rows must not delay other commits.
+  LockTable::Attempt try_lock_to_commit(LockTable::Owner owner, std::vector<RowLock>& wanted, const sql::TableUse& use);
+
+ private:
+  LockTable table_;
+  executor::RowidCounters rowids_;
+  mutable std::mutex mutex_;  // guards the rest
+  std::shared_ptr<const executor::RowSchema> schema_;
+  executor::PrivateView::Layout layout_;  // of schema_
+  std::uint64_t all_written_ = 0;         // the newest Gate::Mark::all_written
+  std::optional<std::uint64_t> obstacle_at_;
+};
+
+}  // namespace rq::transaction
