@@ -35,6 +35,7 @@ EXAMPLES = {  # which a short run seldom generates
         "rows.values_list(Greatest(V(Decimal(2)), 'dec'))",
         "rows.filter(bool=W(Q(text__iexact='a'), 'bool')).values_list('id')",
         "rows.values_list(LessThan(W(Q(text__startswith='a'), 'bool'), True))",
+        "rows.aggregate(x=ArrayAgg(Cast(F('json__b'), CharField()), order_by=['date', 'id'])).values()",
         "rows.order_by('children__id', 'id').values_list('id')",
         "rows.values_list(Cast('real', IntegerField()), Cast('dec', IntegerField()), Cast('json__b', TextField()))",
         "rows.values_list(Window(Sum(100 / F('int'), filter=Q(int__gt=0))))",

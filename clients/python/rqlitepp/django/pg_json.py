@@ -68,7 +68,8 @@ def to_json(compiler: Any, node: Any) -> Sql:
     text = converted(compiler, node, "text")
     if source in TIMESTAMPS:
         return fill("replace(replace({a}, ' ', 'T'), '+00', '+00:00')", a=text)
-    return fill("json({a})" if source == "boolean" else "{a}", a=text)
+    # SQLite remembers that text came from a JSON function, and would embed it without quotes. An operator resets that.
+    return fill("json({a})" if source == "boolean" else "{a} || ''", a=text)
 
 
 def build(compiler: Any, node: Any) -> Sql:
