@@ -7,7 +7,7 @@ import random
 import sqlite3
 from unittest import mock
 
-from python_test import new_database, raised, resources, rqlitepp, run_tests
+from python_test import new_database, node, raised, resources, rqlitepp, run_tests
 from rqlitepp import _backfill, _migration
 from rqlitepp._definition import Table
 from rqlitepp._migration import MigrationTransaction, query
@@ -177,6 +177,17 @@ def test_the_migration_timeout_is_reset_and_the_applications_value_wins():
             transaction.lock()
             assert query(connection, "PRAGMA migration_timeout") == [(during,)]
         assert query(connection, "PRAGMA migration_timeout") == [(before,)]
+
+
+def test_a_migration_that_has_row_locks_takes_the_write_lock():
+    connection = rqlitepp.connect(url := new_database(), isolation_level="READ COMMITTED")
+    connection.executescript(FAMILY + "PRAGMA row_locks=ON")
+    activity = f"/d/{url.rpartition('/')[2]}/activity"
+    with contextlib.closing(MigrationTransaction(connection)) as transaction:
+        connection.execute("DELETE FROM child")
+        assert not node().json("GET", activity)["transactions"][0]["write_lock"]
+        transaction.lock()
+        assert node().json("GET", activity)["transactions"][0]["write_lock"]
 
 
 if __name__ == "__main__":

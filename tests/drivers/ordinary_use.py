@@ -82,6 +82,26 @@ def test_recommended_transactions_have_savepoints_and_outlast_errors():
             assert stored(shop) == expected
 
 
+def test_recommended_row_locks_can_be_skipped_and_a_deadlock_is_retryable():
+    claim, take = "SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE ", "DELETE FROM t WHERE id = ?"
+    with scenario() as (shop, first), ThreadPoolExecutor() as pool, connect() as second:
+        first.run("INSERT INTO t(v) VALUES(1), (2)")
+        first.run("PRAGMA row_locks=ON")
+        for key, driver in enumerate((first, second), 1):
+            driver.run("BEGIN READ COMMITTED")
+            assert driver.run(claim + "SKIP LOCKED")["rows"] == [[key]]
+        assert second.error(claim + "NOWAIT") == ("SQLITE_BUSY", True)
+        responses = [*pool.map(Driver.ask, (first, second), ({"sql": take, "parameters": [key]} for key in (2, 1)))]
+        (failure,) = (response for response in responses if "error" in response)
+        assert failure["retryable"] and "deadlock" in failure["message"], failure
+        loser, winner = (first, second) if failure is responses[0] else (second, first)
+        assert loser.error(INSERT, 3) == ("TRANSACTION_ABORTED", True)
+        loser.run("ROLLBACK")
+        winner.run("COMMIT")
+        assert stored(shop) == [1 if winner is first else 2]
+        first.run("PRAGMA row_locks=OFF")
+
+
 def test_recommended_locked_updates_need_no_retry():
     def increment(driver):
         for _ in range(10):

@@ -61,6 +61,15 @@ def test_locked_updates_need_no_retry():
     assert shop.rows("SELECT last_name FROM auth_user WHERE username = 'counter'") == [["x" * 12]]
 
 
+def test_nowait_needs_row_locks():
+    for has_row_locks in (True, False):
+        connection.cursor().execute(f"PRAGMA row_locks={has_row_locks}")
+        assert connection.features.has_select_for_update_nowait == has_row_locks
+        if has_row_locks:
+            with transaction.atomic():
+                assert Group.objects.create(name="nowait") in Group.objects.select_for_update(nowait=True)
+
+
 def test_a_transaction_survives_the_leader():
     with transaction.atomic():
         Group.objects.create(name="failover 1")

@@ -2,12 +2,14 @@
 
 import asyncio
 import datetime
+import itertools
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 import sqlalchemy as sa
 from application import application, run_tests
 from sqlalchemy import orm
+from sqlalchemy.dialects import postgresql
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 
 # isort: split
@@ -151,6 +153,15 @@ def test_concurrent_inserts_take_the_lock_only_for_keys_that_can_be_read():
         keys["f"] = account.id
     stored = dict(shop.rows("SELECT substr(name, 5), id FROM accounts WHERE name LIKE 'key %'"))
     assert stored.keys() == set("abcdefABC") and keys.items() <= stored.items(), (keys, stored)
+
+
+def test_locking_clauses_are_those_of_postgresql():
+    other = orm.aliased(Account)
+    targets = None, Account, other.id, [other, Account.id, Account.name]
+    for read, key_share, of, wait in itertools.product((False, True), (False, True), targets, range(3)):
+        query = sa.select(Account.id).join(other, other.id == Account.referrer)
+        query = query.with_for_update(read=read, key_share=key_share, of=of, nowait=wait == 1, skip_locked=wait == 2)
+        assert str(query.compile(engine)) == str(query.compile(dialect=postgresql.dialect()))
 
 
 def test_a_transaction_survives_the_leader():

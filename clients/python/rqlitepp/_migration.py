@@ -122,8 +122,12 @@ class MigrationTransaction:
 
     def lock(self) -> None:
         """Makes it an IMMEDIATE transaction, unless the application has already written in it."""
+        transaction = self.connection._session._transaction
         if not self._has_lock and not self.has_changed_rows:
             self._restart()
+        elif not self._has_lock and transaction and transaction.read_committed:
+            # It may have only row locks. A clause in a subquery takes the write lock.
+            execute(self.connection, "SELECT (SELECT 1 FOR UPDATE)")
         self.extend_timeout()
         self._has_lock = True
 

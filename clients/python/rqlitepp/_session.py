@@ -174,7 +174,7 @@ class Session:
             raise error_named("SQLITE_ERROR", "cannot start a transaction within a transaction")
         if not transaction.read_committed:
             transaction.is_concurrent |= statement.is_concurrent
-        elif statement.nowait:
+        elif statement.nowait and not (yield from self._has_row_locks()):
             raise NotSupportedError("NOWAIT is not supported, because one lock covers all rows of the database")
         elif transaction.read_committed.take(statement, elements[0], transaction.is_pending):
             return None
@@ -193,6 +193,10 @@ class Session:
         if transaction.is_committed_by(statement):
             return (yield from self._commit(transaction, body, patience))
         return (yield from self._inside(transaction, statement, body, patience))
+
+    def _has_row_locks(self) -> Steps[bool]:
+        reply = yield from self._execute(examine("PRAGMA row_locks"), [b'"PRAGMA row_locks"'])
+        return reply is not None and list(reply.rows()) == [(1,)]
 
     def abandon(self) -> Steps[None]:
         """Cleans up if a statement was left unfinished, as by a signal handler or the cancellation of a task."""

@@ -21,8 +21,10 @@ import java.util.List;
 import java.util.UUID;
 import java.util.function.BiConsumer;
 import java.util.logging.Logger;
+import org.hibernate.LockMode;
 import org.hibernate.Session;
 import org.hibernate.SessionFactory;
+import org.hibernate.Timeouts;
 import org.hibernate.cfg.Configuration;
 import org.jooq.SQLDialect;
 import org.jooq.impl.DSL;
@@ -75,6 +77,11 @@ public class Dialect {
             checkLocks(factory);
         }
         open(url, OURS, "validate").close();
+        other.createStatement().execute("PRAGMA row_locks=ON");
+        try (SessionFactory factory = open(url, OURS, "none")) {
+            factory.inTransaction(holder -> checkRowLocks(factory, holder));
+        }
+        other.createStatement().execute("PRAGMA row_locks=OFF");
         checkOlderTables(url);
         assert failureOf(() -> open(url, STOCK, "none")).contains("set hibernate.dialect");
         open(url.replace("read_committed", "immediate"), STOCK, "none").close();
@@ -148,6 +155,22 @@ public class Dialect {
                 assert isLocked() : "lock " + locks.indexOf(lock);
             });
         }
+    }
+
+    /** The inner transactions are what Spring's REQUIRES_NEW opens. */
+    static void checkRowLocks(SessionFactory factory, Session holder) {
+        holder.persist(new Legacy());
+        holder.persist(new Ticket()); // its ID comes from a table, on another connection
+        holder.find(Item.class, 1L, LockModeType.PESSIMISTIC_READ);
+        factory.inTransaction(inner -> inner.find(Item.class, 1L, LockModeType.PESSIMISTIC_READ, Timeouts.NO_WAIT));
+        assert failureOf(() -> factory.inTransaction(inner -> inner.find(Item.class, 1L, WRITE, Timeouts.NO_WAIT)))
+                .matches("(?s).*LockAcquisitionException.*NOWAIT.*");
+        holder.find(Item.class, 1L, WRITE);
+        factory.inTransaction(inner -> {
+            inner.find(Item.class, 3L).parent = inner.getReference(Item.class, 1L);
+            assert inner.createQuery("from Item i left join i.parent p order by i.id, p.parent.id", Item.class)
+                    .setHibernateLockMode(LockMode.UPGRADE_SKIPLOCKED).setMaxResults(1).getSingleResult().id == 3;
+        });
     }
 
     /** SQLite generates a key only for the type INTEGER, and otherwise stores NULL. */

@@ -29,8 +29,12 @@ def _check_arithmetic(operator: Any, *operands: Any) -> None:
 
 class LockingCompiler(SQLiteCompiler):
     def for_update_clause(self, select: Any, **options: Any) -> str:
-        """There is only one lock, so the other options make no difference."""
-        return " FOR UPDATE NOWAIT" if select._for_update_arg.nowait else " FOR UPDATE"
+        lock = select._for_update_arg
+        exclusive, shared = ("NO KEY UPDATE", "KEY SHARE") if lock.key_share else ("UPDATE", "SHARE")
+        sources = (source for target in lock.of or () for source in target._from_objects if source.named_with_column)
+        names = ", ".join(dict.fromkeys(self.process(source, ashint=True, use_schema=False) for source in sources))
+        wait = " NOWAIT" if lock.nowait else " SKIP LOCKED" if lock.skip_locked else ""
+        return f" FOR {shared if lock.read else exclusive}{names and ' OF '}{names}{wait}"
 
 
 class Compiler(LockingCompiler):

@@ -17,7 +17,7 @@ from django.utils.dateparse import parse_date, parse_datetime, parse_time
 
 import rqlitepp
 
-from .. import _compatibility, _read_committed, _url
+from .. import _compatibility, _migration, _read_committed, _url
 from .._statement import Parameters
 from .creation import DatabaseCreation
 from .operations import DatabaseOperations
@@ -85,6 +85,15 @@ class DatabaseFeatures(features.DatabaseFeatures):
         return _mode_of(self.connection.settings_dict) == _read_committed.MODE
 
     has_select_for_update_of = has_select_for_update_skip_locked = has_select_for_no_key_update = has_select_for_update
+
+    @property
+    def has_select_for_update_nowait(self) -> bool:
+        """Libraries choose their queries by it, so it must not promise what the database would refuse."""
+        if not self.has_select_for_update:
+            return False
+        self.connection.ensure_connection()
+        with self.connection.wrap_database_errors:
+            return _migration.query(self.connection.connection, "PRAGMA row_locks") == [(1,)]
 
 
 class PostgreSQLFeatures(DatabaseFeatures):

@@ -1,8 +1,11 @@
 package rqlitepp.hibernate;
 
+import jakarta.persistence.Timeout;
 import java.sql.Types;
+import org.hibernate.LockMode;
 import org.hibernate.LockOptions;
 import org.hibernate.Locking;
+import org.hibernate.Timeouts;
 import org.hibernate.community.dialect.SQLiteDialect;
 import org.hibernate.community.dialect.SQLiteSqlAstTranslator;
 import org.hibernate.dialect.DatabaseVersion;
@@ -34,9 +37,12 @@ import org.hibernate.tool.schema.spi.Exporter;
  * identity column never reuses an ID. It also enables {@link IdentityKeys}.
  */
 public class RqliteDialect extends SQLiteDialect {
-    /** The clause takes the write lock of the database, so it covers any join and has no timeout of its own. */
+    /** The clause covers any join, and has no timeout of its own. */
     private static final LockingSupport LOCKING = new LockingSupportSimple(PessimisticLockStyle.CLAUSE,
             LockTimeoutType.NONE, OuterJoinLockingType.FULL, ConnectionLockTimeoutStrategy.NONE);
+
+    /** As {@link StartupChecks} has found it. Without row locks, the server would refuse NOWAIT. */
+    volatile boolean hasRowLocks;
 
     private final Exporter<Table> tableExporter = new StandardTableExporter(this) {
         @Override
@@ -67,12 +73,42 @@ public class RqliteDialect extends SQLiteDialect {
     }
 
     @Override
+    public String getWriteLockString(Timeout timeout) {
+        return getWriteLockString("", timeout);
+    }
+
+    /** As with PostgreSQL, the lock does not block a transaction that inserts a child of the row. */
+    @Override
+    public String getWriteLockString(String aliases, Timeout timeout) {
+        return " for no key update" + lockOptions(aliases, timeout);
+    }
+
+    @Override
+    public String getReadLockString(Timeout timeout) {
+        return getReadLockString("", timeout);
+    }
+
+    @Override
+    public String getReadLockString(String aliases, Timeout timeout) {
+        return " for share" + lockOptions(aliases, timeout);
+    }
+
+    private String lockOptions(String aliases, Timeout timeout) {
+        return (aliases.isEmpty() ? "" : " of " + aliases) + switch (timeout.milliseconds()) {
+            case Timeouts.SKIP_LOCKED_MILLI -> " skip locked";
+            case Timeouts.NO_WAIT_MILLI -> hasRowLocks ? " nowait" : "";
+            default -> "";
+        };
+    }
+
+    @Override
     public LockingClauseStrategy getLockingClauseStrategy(QuerySpec query, LockOptions options) {
         if (options == null || !options.getLockMode().isPessimistic()) {
             return NonLockingClauseStrategy.NON_CLAUSE_STRATEGY;
         }
-        return buildLockingClauseStrategy(
-                PessimisticLockKind.UPDATE, RowLockStrategy.NONE, options, query.getRootPathsForLocking());
+        PessimisticLockKind kind = options.getLockMode() == LockMode.PESSIMISTIC_READ
+                ? PessimisticLockKind.SHARE : PessimisticLockKind.UPDATE;
+        return buildLockingClauseStrategy(kind, RowLockStrategy.TABLE, options, query.getRootPathsForLocking());
     }
 
     @Override

@@ -50,10 +50,14 @@ public final class StartupChecks implements Integrator {
                 || driver.getDefaultTransactionIsolation() != Connection.TRANSACTION_READ_COMMITTED) {
             return;
         }
-        if (!(dialect instanceof RqliteDialect)) {
+        if (!(dialect instanceof RqliteDialect ours)) {
             throw new HibernateException(dialect.getClass().getName() + " drops FOR UPDATE, which "
                     + "transaction_mode=read_committed depends on; set hibernate.dialect to "
                     + RqliteDialect.class.getName() + ", or use transaction_mode=immediate");
+        }
+        try (Statement statement = connection.createStatement()) {
+            ResultSet setting = statement.execute("PRAGMA row_locks") ? statement.getResultSet() : null;
+            ours.hasRowLocks = setting != null && setting.next() && setting.getBoolean(1);
         }
         Set<String> tables = tablesWithoutAutoincrement(connection);
         metadata.collectTableMappings().stream()
