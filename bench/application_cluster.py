@@ -71,6 +71,11 @@ class ApplicationCluster(Cluster):
     def _wait_until_ready(self, path: str = "/readyz") -> None:
         wait_for(lambda: all(node.ready(path) for node in self.nodes), f"for {path} on all nodes of {self.folder}")
 
+    def set_row_locks(self, on: bool) -> None:
+        self.leader.sql(f"PRAGMA row_locks={on:d}")
+        if on and self.leader.sql("PRAGMA row_locks", path="/db/query")[0].get("values") != [[1]]:
+            raise RuntimeError("this server has no row locks")
+
     def setting(self, stack: str) -> str:
         """The printed setting, with this cluster's values for the placeholders."""
         values = {"db1,db2,db3": self.hosts, "ca.pem": self.login.certificate, "SECRET": self.login.password}

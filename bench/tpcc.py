@@ -82,7 +82,7 @@ def verify(server: str, read: Reader, totals: list[int]) -> None:
 
 
 def run_clients(
-    stand: Stand, system: Cluster | Postgres, address: list[str], read: Reader, clients: int
+    stand: Stand, system: Cluster | Postgres, address: list[str], read: Reader, clients: int, pause_ms: int
 ) -> tuple[Outcome, list[int]]:
     """Creates the tables if `system` has none. Also returns the totals that it must have now."""
     command = [program("tpcc"), *address, str(stand.warehouses), str(stand.shrink)]
@@ -93,7 +93,7 @@ def run_clients(
     totals = read(TOTALS)
 
     def run() -> Outcome:
-        arguments = map(str, (clients, WARMUP_SECONDS, stand.seconds))
+        arguments = map(str, (clients, WARMUP_SECONDS, stand.seconds, pause_ms))
         result = json.loads(subprocess.run([*command, *arguments], stdout=subprocess.PIPE, check=True).stdout)
         totals[:] = map(sum, zip(totals, result["added"], strict=True))
         return outcome_of(result)
@@ -105,10 +105,12 @@ def run_clients(
     return outcome, totals
 
 
-def on_cluster(stand: Stand, clients: int) -> Outcome:
+def on_cluster(stand: Stand, clients: int, pause_ms: int, row_locks: bool = False) -> Outcome:
     cluster = stand.application()
     read = functools.partial(query, cluster.leader, level="strong")
-    outcome, totals = run_clients(stand, cluster, ["rqlitepp", cluster.go_url()], read, clients)
+    cluster.set_row_locks(row_locks)
+    outcome, totals = run_clients(stand, cluster, ["rqlitepp", cluster.go_url()], read, clients, pause_ms)
+    cluster.set_row_locks(False)  # other groups share the cluster
     latest = read(TOTALS)
     readers = {node.folder: functools.partial(query, node, level="none") for node in cluster.nodes}
     wait_for(lambda: all(local(TOTALS) == latest for local in readers.values()), "for the followers to catch up")
@@ -117,22 +119,29 @@ def on_cluster(stand: Stand, clients: int) -> Outcome:
     return outcome
 
 
-def on_postgres(stand: Stand, clients: int) -> Outcome:
+def on_postgres(stand: Stand, clients: int, pause_ms: int) -> Outcome:
     postgres = stand.postgres(tls=True)
 
     def read(sql: str, port: int | None = None) -> list[int]:
         return list(map(int, postgres.sql(sql, port)))
 
-    outcome, totals = run_clients(stand, postgres, ["pgx", postgres.url()], read, clients)
+    outcome, totals = run_clients(stand, postgres, ["pgx", postgres.url()], read, clients, pause_ms)
     for port in postgres.servers:
         verify(f"PostgreSQL (port {port})", functools.partial(read, port=port), totals)
     return outcome
 
 
-def rows_of(clients: int, description: str) -> list[Row]:
-    theirs, ours = (functools.partial(measure, clients=clients) for measure in (on_postgres, on_cluster))
-    baseline = Row(f"pgx-tpcc@{clients}", f"PostgreSQL: {description}", GROUP, theirs, baseline=True, disk_gb=2)
-    return [baseline, Row(f"go-tpcc@{clients}", description, GROUP, ours, baseline.name, disk_gb=1)]
+def rows_of(clients: int, description: str, pause_ms: int = 0) -> list[Row]:
+    name = f"tpcc{'-paused' if pause_ms else ''}@{clients}"
+    theirs = functools.partial(on_postgres, clients=clients, pause_ms=pause_ms)
+    ours = functools.partial(on_cluster, clients=clients, pause_ms=pause_ms)
+    with_row_locks = functools.partial(ours, row_locks=True)
+    return [
+        Row(f"pgx-{name}", f"PostgreSQL: {description}", GROUP, theirs, baseline=True, disk_gb=2),
+        Row(f"go-{name}", description, GROUP, ours, f"pgx-{name}", disk_gb=1),
+        Row(f"go-row-locks-{name}", f"{description}, row locks", GROUP, with_row_locks, f"pgx-{name}", disk_gb=1),
+    ]
 
 
 TPCC = [*rows_of(32, "TPC-C's mix (not audited), 32 clients"), *rows_of(1, "TPC-C's mix (not audited), 1 client")]
+TPCC += rows_of(8, "TPC-C's mix (not audited), 8 clients, 1 ms before each statement", pause_ms=1)

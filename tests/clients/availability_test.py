@@ -9,6 +9,8 @@ at the end of its input. Other output is passed on.
 
 A request is one transaction on the tables of SCHEMA. It reads the account's balance, with a lock if the mode needs one,
 and stores that value plus one. It inserts a deposit with the tag, and reads back the deposit's ID and time.
+
+RQ_BURST, RQ_RESTARTS and RQ_CRASHES set the size of each phase. RQ_ROW_LOCKS=1 enables row locks.
 """
 
 import collections
@@ -27,6 +29,7 @@ from harness import SHORT_TIMEOUTS, wait_for
 
 ACCOUNTS, CLIENTS = 10, 8
 BURST, CRASHES = int(os.environ.get("RQ_BURST", "1000")), int(os.environ.get("RQ_CRASHES", "10"))
+RESTARTS, ROW_LOCKS = int(os.environ.get("RQ_RESTARTS", "3")), int(os.environ.get("RQ_ROW_LOCKS", "0"))
 SCHEMA = [
     "CREATE TABLE account(id INTEGER PRIMARY KEY AUTOINCREMENT, balance INTEGER NOT NULL)",
     """CREATE TABLE deposit(
@@ -110,7 +113,7 @@ def rejoin(shop, node):
 
 
 def restart_each_node(shop, proceed):
-    for node in shop.cluster.nodes:
+    for node in itertools.islice(itertools.cycle(shop.cluster.nodes), RESTARTS):
         assert node.stop(seconds=120) == 0
         rejoin(shop, node)
         proceed()
@@ -136,7 +139,7 @@ def run_phases(shop, load):
     """Returns whether no request has failed."""
     phases = {
         "a burst": load.burst,
-        "a rolling restart": lambda: load.during(lambda proceed: restart_each_node(shop, proceed)),
+        f"{RESTARTS} planned restarts": lambda: load.during(lambda proceed: restart_each_node(shop, proceed)),
         f"{CRASHES} killed leaders": lambda: load.during(lambda proceed: crash_leaders(shop, proceed)),
     }
     for name, phase in phases.items():
@@ -155,6 +158,9 @@ def main(stack, *command):
     with application(SHORT_TIMEOUTS) as shop:
         results = shop.cluster.any().json("POST", "/d/shop/db/execute", SCHEMA)["results"]
         assert not any("error" in result for result in results), results
+        if ROW_LOCKS:
+            shop.cluster.any().json("POST", "/d/shop/db/execute", ["PRAGMA row_locks=ON"])
+            assert shop.rows("PRAGMA row_locks") == [[1]]
         environment = {**os.environ, "DATABASE_URL": shop.setting(stack)}
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
         with subprocess.Popen(command, env=environment, **pipes) as process:

@@ -5,6 +5,7 @@ Rates are successful requests per second, as medians of alternating runs. Failur
 
 import argparse
 import contextlib
+import itertools
 import multiprocessing
 import os
 import random
@@ -29,8 +30,9 @@ from servers import BIN  # noqa: E402
 
 WORKERS, PAUSE_SECONDS, WARMUP_SECONDS = 16, 0.01, 2
 PRODUCTS, CUSTOMERS, TAGS = 100, 1000, 1000
-MIXES = [("90 % reads", 0.9, 0.9), ("70 % reads", 0.7, 0.55), ("Only writes", 0, 0.15)]  # the share of reads, the goal
+SLOW_EVERY, SLOW_SECONDS = 100, 2
 OURS, THEIRS = "default", "postgres"
+SYSTEMS = {"Row locks": OURS, "Single lock": OURS, "PostgreSQL": THEIRS}
 CONTROL = ("BEGIN", "SAVEPOINT", "RELEASE", "ROLLBACK")
 
 settings.configure(
@@ -39,6 +41,24 @@ settings.configure(
     DEFAULT_AUTO_FIELD="django.db.models.BigAutoField",
 )
 django.setup()
+
+
+@dataclass
+class Mix:
+    title: str
+    reads: float = 0
+    goals: tuple = (0, 0)  # the ratios to PostgreSQL with row locks and with the single lock
+    has_slow_requests: bool = False
+    outside_writers: int = 0
+
+
+MIXES = {
+    "reads90": Mix("90 % reads", 0.9, (0.8, 0.9)),
+    "reads70": Mix("70 % reads", 0.7, (0.8, 0.55)),
+    "writes": Mix("Only writes", 0, (0.8, 0.15)),
+    "slow": Mix("Only writes, 1 % slow", has_slow_requests=True),
+    "outside": Mix("Only writes, 1 % slow, 10 outside writes/s", has_slow_requests=True, outside_writers=10),
+}
 
 
 class Product(models.Model):
@@ -140,6 +160,7 @@ class Outcome:
     rate: float = 0
     written: Counter = field(default_factory=Counter)
     errors: Counter = field(default_factory=Counter)
+    leader_cpu_ms: float = 0  # per request; only of a whole run
 
     def __add__(self, other):
         return Outcome(self.rate + other.rate, self.written + other.written, self.errors + other.errors)
@@ -151,14 +172,17 @@ def pause(execute, sql, *arguments):
     return execute(sql, *arguments)
 
 
-def work(db, reads, seed, start, options):
+def work(db, mix, seed, start, options):
     dice, outcome, end = random.Random(seed), Outcome(), start + options.seconds
+    numbers = itertools.count(seed * SLOW_EVERY // WORKERS)  # random slow requests would need much longer runs
     with contextlib.closing(connections[db]), connections[db].execute_wrapper(pause):
         while time.monotonic() < end:
-            request = browse if dice.random() < reads else dice.choice(WRITES)
+            request = browse if dice.random() < mix.reads else dice.choice(WRITES)
             try:
                 with transaction.atomic(db):
                     written = request(db, dice)
+                    if mix.has_slow_requests and next(numbers) % SLOW_EVERY == 0:
+                        time.sleep(SLOW_SECONDS)
                     if options.pause_commit:
                         time.sleep(PAUSE_SECONDS)
             except DatabaseError as error:
@@ -169,7 +193,35 @@ def work(db, reads, seed, start, options):
     return outcome
 
 
-def measure(db, servers, reads, run, options):
+def sleep_until(moment):
+    time.sleep(max(0, moment - time.monotonic()))
+
+
+def write_outside(db, seed, start, options):
+    """One update a second without a transaction. It catches up after a wait."""
+    dice, outcome = random.Random(f"outside {seed}"), Outcome()
+    with contextlib.closing(connections[db]):
+        for second in range(-WARMUP_SECONDS, options.seconds):
+            sleep_until(start + second + dice.random())
+            try:
+                Customer.objects.using(db).filter(id=(key := dice.randint(1, CUSTOMERS))).update(credit=F("credit") + 1)
+                outcome.written["credit", key] += 1
+            except DatabaseError as error:
+                outcome.errors[f"outside write: {error}"] += 1
+    return outcome
+
+
+def leader_cores(cluster, start, seconds):
+    """The leadership can move between runs, so the busiest node counts."""
+    sleep_until(start)
+    before = {node: node.cpu_seconds() for node in cluster.nodes}
+    sleep_until(start + seconds)
+    return max(node.cpu_seconds() - before[node] for node in cluster.nodes) / seconds
+
+
+def measure(system, all_servers, mix, run, options):
+    servers = all_servers[db := SYSTEMS[system]]
+    all_servers[OURS].set_row_locks(system == "Row locks")
     with connections[db].schema_editor() as editor:
         for model in MODELS:
             editor.create_model(model)
@@ -178,9 +230,12 @@ def measure(db, servers, reads, run, options):
     connections.close_all()  # the workers must not inherit a connection
     servers.settle()
     start = time.monotonic() + WARMUP_SECONDS
-    with ProcessPoolExecutor(WORKERS, multiprocessing.get_context("fork")) as pool:
-        workers = [pool.submit(work, db, reads, run * WORKERS + number, start, options) for number in range(WORKERS)]
+    with ProcessPoolExecutor(WORKERS + mix.outside_writers, multiprocessing.get_context("fork")) as pool:
+        workers = [pool.submit(work, db, mix, run * WORKERS + number, start, options) for number in range(WORKERS)]
+        workers += [pool.submit(write_outside, db, (run, n), start, options) for n in range(mix.outside_writers)]
+        cores = leader_cores(servers, start, options.seconds) if db == OURS else 0
     outcome = sum((worker.result() for worker in workers), Outcome())
+    outcome.leader_cpu_ms = outcome.rate and 1000 * cores / outcome.rate
     verify(db, outcome.written)
     with connections[db].schema_editor() as editor:
         for model in reversed(MODELS):
@@ -204,27 +259,36 @@ def start_servers(folder, cleanup, options):
     return {OURS: cluster, THEIRS: postgres}
 
 
+def report(mix, runs):
+    """Returns whether the goals are met."""
+    rates, are_met = {system: statistics.median(run[system].rate for run in runs) for system in SYSTEMS}, True
+    for system, goal in itertools.zip_longest(SYSTEMS, mix.goals):
+        failed, ratio = sum(run[system].errors.total() for run in runs), rates[system] / rates["PostgreSQL"]
+        cpu = statistics.median(run[system].leader_cpu_ms for run in runs)
+        are_met &= (is_met := not goal or ratio >= goal and not failed)
+        cells = [mix.title, system, f"{rates[system]:.0f}/s", str(failed), cpu and f"{cpu:.2f} ms", f"{ratio:.3f}"]
+        cells.append(goal and f"{goal}: {'met' if is_met else 'missed'}")
+        print("|", " | ".join(cell or "" for cell in cells), "|", flush=True)
+    return are_met
+
+
 def main():
     parser = argparse.ArgumentParser(prog="./dev bench django", description=__doc__)
     parser.add_argument("--seconds", type=int, default=8, help="of each run (default: 8)")
     parser.add_argument("--runs", type=int, default=3, help="of each mix on each system (default: 3)")
+    parser.add_argument("--mixes", nargs="+", choices=MIXES, default=list(MIXES), help="(default: all)")
     parser.add_argument("--mode", help="our transaction_mode (default: that of docs/application.md)")
     parser.add_argument("--pause-commit", action="store_true", help="also pause before COMMIT")
     parser.add_argument("--check", action="store_true", help="exit with status 1 if a goal is missed")
     parser.add_argument("--dir", default="/var/tmp", help="where the data goes (default: /var/tmp)")
     options, all_errors, missed = parser.parse_args(), Counter(), False
     with tempfile.TemporaryDirectory(dir=options.dir) as folder, contextlib.ExitStack() as cleanup:
-        systems = start_servers(folder, cleanup, options)
-        print("| Mix | rqlite++ | Failed | PostgreSQL | Failed | Ratio | Goal |\n" + "|---" * 7 + "|")
-        for name, reads, goal in MIXES:
-            runs = [{db: measure(db, systems[db], reads, n, options) for db in systems} for n in range(options.runs)]
-            rates = {db: statistics.median(run[db].rate for run in runs) for db in systems}
-            errors = {db: sum((run[db].errors for run in runs), Counter()) for db in systems}
-            ratio = rates[OURS] / rates[THEIRS]
-            is_met = ratio >= goal and not errors[OURS]
-            cells = " | ".join(f"{rates[db]:.0f}/s | {errors[db].total()}" for db in systems)
-            print(f"| {name} | {cells} | {ratio:.3f} | {goal}: {'met' if is_met else 'missed'} |", flush=True)
-            all_errors, missed = sum(errors.values(), all_errors), missed or not is_met
+        servers = start_servers(folder, cleanup, options)
+        print("| Mix | System | Rate | Failed | Leader's CPU per request | Ratio | Goal |\n" + "|---" * 7 + "|")
+        for mix in map(MIXES.get, options.mixes):
+            runs = [{name: measure(name, servers, mix, n, options) for name in SYSTEMS} for n in range(options.runs)]
+            missed |= not report(mix, runs)
+            all_errors = sum((outcome.errors for run in runs for outcome in run.values()), all_errors)
     for message, count in all_errors.most_common(5):
         print(f"{count} times: {message}")
     return int(options.check and missed)

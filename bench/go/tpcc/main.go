@@ -1,8 +1,8 @@
 // tpcc runs a workload derived from the TPC-C specification (revision 5.11) through database/sql. Its results are not
 // audited, and cannot be compared with published ones; docs/design/benchmarks.md lists the differences.
 //
-//	tpcc DRIVER URL WAREHOUSES SHRINK                                  creates and fills the tables
-//	tpcc DRIVER URL WAREHOUSES SHRINK CLIENTS WARMUP_SECONDS SECONDS   runs the mix, and prints the result as JSON
+//	tpcc DRIVER URL WAREHOUSES SHRINK                                           creates and fills the tables
+//	tpcc DRIVER URL WAREHOUSES SHRINK CLIENTS WARMUP_SECONDS SECONDS PAUSE_MS   runs the mix, and prints the result as JSON
 //
 // DRIVER is rqlitepp or pgx, and both get the same SQL. SHRINK divides the numbers of items and customers.
 // Nothing is retried: any error ends the program. bench/tpcc.py checks the database afterward.
@@ -15,6 +15,7 @@ import (
 	"math/rand"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"bench/timing"
 	_ "github.com/jackc/pgx/v5/stdlib"
@@ -22,6 +23,8 @@ import (
 )
 
 const districts = 10 // per warehouse
+
+var pause time.Duration // before each statement
 
 type workload struct {
 	db                           *sql.DB
@@ -71,8 +74,8 @@ func (w *workload) transaction(client int, random *rand.Rand) {
 }
 
 func main() {
-	if len(os.Args) != 5 && len(os.Args) != 8 {
-		log.Fatal("usage: tpcc DRIVER URL WAREHOUSES SHRINK [CLIENTS WARMUP_SECONDS SECONDS]")
+	if len(os.Args) != 5 && len(os.Args) != 9 {
+		log.Fatal("usage: tpcc DRIVER URL WAREHOUSES SHRINK [CLIENTS WARMUP_SECONDS SECONDS PAUSE_MS]")
 	}
 	db, err := sql.Open(os.Args[1], os.Args[2])
 	timing.Check(err)
@@ -83,6 +86,7 @@ func main() {
 		return
 	}
 	clients := timing.Argument(5)
+	pause = time.Duration(timing.Argument(8)) * time.Millisecond
 	db.SetMaxIdleConns(clients)
 	result := timing.Run(clients, timing.Argument(6), timing.Argument(7), w.transaction)
 	result["added"] = []int64{w.orders.Load(), w.payments.Load(), w.deliveries.Load()}

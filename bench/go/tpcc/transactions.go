@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log"
 	"sort"
+	"time"
 
 	"bench/timing"
 )
@@ -202,6 +203,7 @@ func (w *workload) begin(options *sql.TxOptions) transaction {
 }
 
 func (tx transaction) all(query string, arguments ...any) (found []row) {
+	time.Sleep(pause)
 	rows, err := tx.Query(query, arguments...)
 	expect(err == nil, query, err)
 	columns, err := rows.Columns()
@@ -229,6 +231,7 @@ func (tx transaction) one(query string, arguments ...any) row {
 }
 
 func (tx transaction) change(statement string, arguments ...any) {
+	time.Sleep(pause)
 	result, err := tx.Exec(statement, arguments...)
 	expect(err == nil, statement, err)
 	count, err := result.RowsAffected()
