@@ -39,7 +39,7 @@ STEPS = {
         " ".join([*(f"tests/cluster/{name}_test.py" for name in LONG_SUITES), CLUSTER_FILES]),
     ),
     "drivers": (
-        "RQ_SAMPLE=12 ./dev test -V -R exactly_once && RQ_LONG=1 ./dev test -V -R 'partitions|interleavings'",
+        "RQ_SAMPLE=12 ./dev test -V -R exactly_once && RQ_LONG=1 ./dev test -V -R 'partitions|interleavings|row_locks'",
         "tests/drivers/* clients/*",
     ),
     "simulator": ("./dev sim --fresh 200", "tests/sim/* tests/support/*.cc tests/support/*.h src/*/test_*"),

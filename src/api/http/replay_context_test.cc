@@ -38,6 +38,15 @@ TEST_F(ReplayContextTest, IsValidOnlyForItsClusterUserAndStatements) {
   EXPECT_FALSE(continues({1, "ann", request_of("b"), 6}, text));
 }
 
+TEST_F(ReplayContextTest, SignsItsRowChoices) {
+  const std::string signed_text = original.text(kWallMs, "some choices");
+  EXPECT_FALSE(continues(same, signed_text.substr(0, signed_text.size() - 3)));
+  ReplayContext replay = same;
+  replay.adopt(signed_text, kThen);
+  EXPECT_EQ(replay.row_choices(), "some choices");
+  EXPECT_EQ(original.text(kWallMs, std::string(10'000, 'x')), text);
+}
+
 TEST_F(ReplayContextTest, Expires) {
   EXPECT_TRUE(continues(same, text, kThen + 15min));
   EXPECT_FALSE(continues(same, text, kThen + 15min + 1ms));

@@ -1,0 +1,80 @@
+// The order of grants. row_model_test.cc has the random schedules.
+#include "transaction/lock_table.h"
+
+#include <gtest/gtest.h>
+
+#include <map>
+#include <string>
+#include <vector>
+
+namespace rq::transaction {
+namespace {
+
+class LockTableTest : public testing::Test {
+ protected:
+  using Attempt = LockTable::Attempt;
+  using Owner = LockTable::Owner;
+  static constexpr RowLock kRow1{1, RowLock::kUpdate}, kRow2{2, RowLock::kUpdate}, kShared1{1, RowLock::kShare};
+
+  bool lock(Owner owner, RowLock row) {
+    table_.begin_run(owner);
+    if (table_.try_lock(owner, {&row, 1}, LockTable::Order::AfterWaiters) != Attempt::Granted) return false;
+    held_[owner] = table_.end_statement(owner, held_[owner], {&row, 1});
+    return true;
+  }
+  void wait(Owner owner, const std::vector<RowLock>& rows, bool is_optional = false) {
+    const std::string name(1, static_cast<char>('a' + owner - a_));
+    const auto wake = [=, this](const LockTable::Wakeup& wakeup) {
+      events_ += wakeup.reason == LockTable::Wakeup::Reason::Granted ? name : "(" + name + wakeup.other_sql + ")";
+    };
+    table_.wait(owner, rows, {.keeps = held_[owner], .is_optional = is_optional, .sql = name, .wake = wake});
+  }
+
+  LockTable table_;
+  const Owner a_ = table_.open(), b_ = table_.open(), c_ = table_.open();
+  std::map<Owner, std::size_t> held_;
+  std::string events_;
+};
+
+TEST_F(LockTableTest, LaterStatementsDoNotStarveOneThatWantsSeveralRows) {
+  ASSERT_TRUE(lock(a_, kRow1));
+  wait(b_, {kRow1, kRow2});
+  EXPECT_FALSE(lock(c_, kRow2));
+  wait(c_, {kRow2});
+  table_.close(a_, false);
+  EXPECT_EQ(events_, "b");
+  table_.close(b_, false);
+  EXPECT_EQ(events_, "bc");
+}
+
+TEST_F(LockTableTest, AHolderPassesThoseThatWaitForIt) {
+  ASSERT_TRUE(lock(a_, kShared1));
+  wait(b_, {kRow1, kRow2});
+  wait(c_, {kRow2});
+  EXPECT_TRUE(lock(a_, kRow2));
+  EXPECT_TRUE(lock(a_, kRow1));
+  EXPECT_EQ(events_, "");
+}
+
+TEST_F(LockTableTest, ADeadlockEndsAnOptionalWaitOrElseTheLast) {
+  ASSERT_TRUE(lock(a_, kRow1) && lock(b_, kRow2));
+  wait(a_, {kRow2}, /*is_optional=*/true);
+  wait(b_, {kRow1});
+  EXPECT_TRUE(std::exchange(events_, {}).starts_with("(a"));
+  wait(a_, {kRow2});
+  table_.close(a_, false);
+  EXPECT_EQ(events_, "(ab)b");
+  EXPECT_EQ(table_.stats().deadlocks, 1U);
+}
+
+TEST_F(LockTableTest, OnlyAConflictingCommitMakesARunStale) {
+  ASSERT_TRUE(lock(a_, kRow1) && lock(b_, kRow2));
+  table_.begin_run(c_);
+  table_.close(a_, /*committed=*/true);
+  table_.close(b_, /*committed=*/false);
+  EXPECT_EQ(table_.try_lock(c_, {&kRow2, 1}, LockTable::Order::AfterWaiters), Attempt::Granted);
+  EXPECT_EQ(table_.try_lock(c_, {&kRow1, 1}, LockTable::Order::AfterWaiters), Attempt::Stale);
+}
+
+}  // namespace
+}  // namespace rq::transaction
