@@ -126,8 +126,8 @@ class MigrationTransaction:
         if not self._has_lock and not self.has_changed_rows:
             self._restart()
         elif not self._has_lock and transaction and transaction.read_committed:
-            # It may have only row locks. A clause in a subquery takes the write lock.
-            execute(self.connection, "SELECT (SELECT 1 FOR UPDATE)")
+            # It may have only row locks. These cannot cover DISTINCT, so this query takes the write lock.
+            execute(self.connection, "SELECT DISTINCT 1 FOR UPDATE")
         self.extend_timeout()
         self._has_lock = True
 
