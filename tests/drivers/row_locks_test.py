@@ -93,12 +93,25 @@ def test_no_child_loses_its_parent():
     )
 
 
+def test_an_older_orphan_does_not_fail_a_cascade():
+    play_each("""x: CREATE TABLE c(p REFERENCES t ON DELETE CASCADE, q REFERENCES t DEFERRABLE INITIALLY DEFERRED)
+        x: PRAGMA foreign_keys=OFF | x: INSERT INTO c VALUES(3, 99) | a: DELETE FROM t WHERE id = 3 | a: COMMIT
+        x: SELECT * FROM c -> none""")
+
+
+def test_an_older_violation_of_a_check_does_not_fail_another_column():
+    play_each("""x: CREATE TABLE u(k CHECK(k > 0), j) | x: PRAGMA ignore_check_constraints=ON
+        x: INSERT INTO u VALUES(0, 0) | a: UPDATE u SET j = j | a: UPDATE u SET k = -1 -> !CHECK | a: COMMIT
+        y: INSERT INTO u VALUES(0, 0) -> !CHECK""")
+
+
 def test_for_update_locks_the_returned_rows_or_else_everything():
     free_rows = {  # of t, and of late
         "t WHERE id = 1 OR id = 3 FOR UPDATE SKIP LOCKED": ("2", "1 2"),
         "t ORDER BY -id LIMIT 1 FOR UPDATE": ("1 2", "1 2"),
         "t a JOIN t b ON b.id = a.id + 2 FOR UPDATE": ("2", "1 2"),
         "late LEFT JOIN t ON t.id = parent FOR UPDATE": ("2 3", "none"),
+        "late LEFT JOIN t ON t.id = parent FOR UPDATE OF late, t": ("2 3", "none"),
         'late AS "L" LEFT JOIN t ON t.id = parent FOR UPDATE OF "L"': ("1 2 3", "none"),
         "t WHERE id IN (SELECT parent FROM late) FOR SHARE": ("2 3", "1 2"),
         "t WHERE EXISTS (SELECT 1 FROM late WHERE parent = t.id) FOR UPDATE": ("2 3", "1 2"),

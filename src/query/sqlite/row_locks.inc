@@ -1,6 +1,6 @@
 /* What row locks need to know about a statement, and what they change in it (patches/row_locks.patch). */
 
-static const u64 kFlagsOfRowChanges = SQLITE_DeferFKs | SQLITE_FkNoAction;
+static const u64 kFlagsOfRowChanges = SQLITE_DeferFKs | SQLITE_FkNoAction | SQLITE_IgnoreChecks;
 static const char kFilterFunction[] = "rq_is_row_available";
 
 /* The arguments of a function are in consecutive registers. */
@@ -21,7 +21,12 @@ void rq_begin_row_hooks(sqlite3* db, rq_row_hooks* hooks) {
 
 void rq_end_row_hooks(sqlite3* db) {
   const rq_row_hooks* const hooks = db->row_hooks;
-  if (hooks->mode == RQ_ROWS_APPLY) db->flags = (db->flags & ~kFlagsOfRowChanges) | hooks->saved_flags;
+  if (hooks->mode == RQ_ROWS_APPLY) {
+    db->flags = (db->flags & ~kFlagsOfRowChanges) | hooks->saved_flags;
+    /* While any violation is pending, SQLite subtracts each older orphan that a change removes. */
+    db->nDeferredCons = MAX(db->nDeferredCons, 0);
+    db->nDeferredImmCons = MAX(db->nDeferredImmCons, 0);
+  }
   if (hooks->changing != 0) sqlite3_preupdate_hook(db, hooks->saved_hook, hooks->saved_context);
   db->row_hooks = 0;
 }

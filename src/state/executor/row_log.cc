@@ -14,10 +14,9 @@ void RowLog::add_setting(pb::Request setting) {
   settings_.push_back(std::move(setting));
 }
 
-void RowLog::add(PrivateView& view, const pb::Statement& original, std::int64_t wall_ms, Recording lasting) {
+void RowLog::add(PrivateView& view, const pb::Statement& original, Recording lasting) {
   counters_ = view.counters();
-  for (pb::Statement& statement : lasting.changes)
-    changes_.emplace_back(Change{.statement = std::move(statement)}).step.set_wall_ms(wall_ms);
+  for (pb::Statement& statement : lasting.changes) changes_.push_back({.statement = std::move(statement)});
   if (!lasting.changes.empty()) {
     *changes_.back().step.mutable_original() = original;
     command::put(*counters_, *changes_.back().step.mutable_after());
@@ -41,7 +40,6 @@ void RowLog::roll_back_to(std::size_t savepoint) {
 
 Result<> RowLog::apply(Writer& writer, const Change& change) {
   const RowHooks hooks(writer.connection(), {.mode = RQ_ROWS_APPLY});
-  writer.set_time(change.step.wall_ms());
   sql::ParameterFeed feed(change.statement, sql::Missing::Error);
   RQ_TRY(sql::Statement statement, writer.prepare(change.statement.sql()));
   RQ_CHECK(feed.bind(statement));

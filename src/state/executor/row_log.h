@@ -20,7 +20,7 @@ class RowLog {
  public:
   // After each statement that counts, with the view in which it ran. `lasting`: what remains of its effect.
   void add_setting(pb::Request setting);
-  void add(PrivateView& view, const pb::Statement& original, std::int64_t wall_ms, Recording lasting);
+  void add(PrivateView& view, const pb::Statement& original, Recording lasting);
   void roll_back_to(std::size_t savepoint);  // before add()
 
   enum class Purpose : std::uint8_t {

@@ -208,8 +208,9 @@ std::vector<RowLock> RowRecorder::selected_rows(sqlite3_value* keys, int count) 
     const auto key_at = [&](std::size_t i) { return parameter_at(keys, at + i); };
     const auto is_alias = [alias](const std::string& name) { return equal_but_case(name, alias); };
     const bool has_row = key_at(0).kind != pb::Value::KIND_NOT_SET;  // an outer join can lack one
-    if (has_row && (names.empty() || std::ranges::any_of(names, is_alias)))
-      locks.push_back({row_hash(*tree->table, key_at), kModes.at(options_.locking->strength())});
+    if (names.empty() || std::ranges::any_of(names, is_alias))
+      locks.push_back(
+          {row_hash(*tree->table, key_at), has_row ? kModes.at(options_.locking->strength()) : RowLock::Modes()});
     at += tree->table->key.size();
   }
   return locks;

@@ -41,9 +41,8 @@ bool OpenTransaction::restore_view() {
 }
 
 executor::PrivateView::Context OpenTransaction::begin_run() {
-  executor::PrivateView::Context context = new_context();
-  if (machine_.locks_rows()) row_locks_->begin_run(*workspace_.view(), context.wall_ms);
-  return context;
+  if (machine_.locks_rows()) row_locks_->begin_run(*workspace_.view());
+  return new_context();
 }
 
 // False: the run does not count.

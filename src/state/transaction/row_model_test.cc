@@ -153,7 +153,7 @@ class Client {
 
   void run() {
     const View::Context context = executor::test::context_of(leader_.now, machine_.mode() == Mode::Concurrent);
-    if (machine_.locks_rows()) rows_->begin_run(*view_, context.wall_ms);
+    if (machine_.locks_rows()) rows_->begin_run(*view_);
     ran_ = view_->run(*request_, context, {}, machine_.is_initial_setting()).value();
     if (machine_.locks_rows()) rows_->stop_recording();
     applied_at_run_ = leader_.applied();

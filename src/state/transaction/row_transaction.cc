@@ -139,8 +139,7 @@ void RowTransaction::compiled(sql::TableUse use) {
   if (machine_.compiled(use, {}) == State::LockingTables) shared_.table().begin_run(owner_);
 }
 
-void RowTransaction::begin_run(View& view, std::int64_t wall_ms) {
-  wall_ms_ = wall_ms;
+void RowTransaction::begin_run(View& view) {
   steps_before_ = view.steps().size();
   recording_ = {};
   if (!machine_.is_writing() && !text().has_locking()) return;
@@ -209,7 +208,7 @@ void RowTransaction::accept(View& view, View::Went went) {
   held_ = shared_.table().end_statement(owner_, held_, std::span(wanted_).first(lasts ? wanted_.size() : 1));
   savepoints_.resize(savepoints, held_);
   choices_ = skips_locked() || !recording_.choices.empty() ? Choices(recording_.choices) : std::nullopt;
-  log_.add(view, text(), wall_ms_, lasts ? std::exchange(recording_, {}) : Recording());
+  log_.add(view, text(), lasts ? std::exchange(recording_, {}) : Recording());
   if (went == View::Went::Commit) log_.replace_steps(view);
 }
 

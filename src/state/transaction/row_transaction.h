@@ -47,9 +47,9 @@ class RowTransaction {
   Result<> restore(View& view, const Gate::Mark& mark, Term term, const View::Limits& limits);
 
   // The next four only while Machine::locks_rows().
-  void compiled(sql::TableUse use);                  // Compiling, instead of Machine::compiled()
-  void begin_run(View& view, std::int64_t wall_ms);  // Executing
-  void stop_recording() { recorder_.reset(); }       // immediately after the view has run the statement
+  void compiled(sql::TableUse use);             // Compiling, instead of Machine::compiled()
+  void begin_run(View& view);                   // Executing
+  void stop_recording() { recorder_.reset(); }  // immediately after the view has run the statement
   // `went`: nullopt if the run was abandoned. True: the run counts, and the owner calls Machine::executed().
   bool end_run(View& view, std::optional<View::Went> went);
 
@@ -95,7 +95,6 @@ class RowTransaction {
   Need need_ = Need::Rows;
   std::vector<RowLock> wanted_;
   Choices choices_;
-  std::int64_t wall_ms_ = 0;
   std::size_t steps_before_ = 0;
   executor::Recording recording_;
   std::optional<executor::RowRecorder> recorder_;
