@@ -30,6 +30,7 @@ struct Request {
   bool conflicts = false;
   bool needs_view = false;
   bool lacks_room = false;
+  bool waits_for_rows = false, needs_exclusive_lock = false;
 };
 
 // Runs one statement, and returns the states that it has passed.
@@ -41,13 +42,14 @@ States run(Machine& machine, Request request) {
     if (state == Dispatching)
       std::exchange(has_begun, true) ? machine.request_ended() : machine.statement(request.kind);
     if (state == Locking) request.is_lock_free ? machine.locked() : machine.refused({Errc::Busy, "held"});
-    if (state == Confirming) machine.confirmed();
+    if (state == LockingRows) request.needs_exclusive_lock ? machine.locked_exclusively() : machine.rows_locked();
+    if (state == Confirming || state == ConfirmingEnd) machine.confirmed();
     if (state == AwaitingWrites) machine.writes_awaited();
     if (state == Pinning) machine.pinned();
     if (state == Reading) request.needs_view ? machine.needs_view() : machine.read();
     if (state == OpeningView || state == Refreshing) machine.view_opened();
     if (state == Compiling) {
-      const bool drops = request.lacks_room && machine.has_transcript();
+      const bool drops = request.lacks_room && machine.has_transcript() && !machine.locks_rows();
       drops ? machine.drop_transcript() : machine.compiled(request.use, request.needs);
     }
     if (state == LockingTables)
@@ -56,7 +58,10 @@ States run(Machine& machine, Request request) {
       const bool conflicts = request.conflicts || !machine.has_transcript();
       machine.moved(conflicts ? std::optional(Error{Errc::TransactionConflict, {}}) : std::nullopt);
     }
-    if (state == Executing) machine.executed(request.went, machine.writes() != 0);
+    if (state == Executing) {
+      const bool repeats = machine.locks_rows() && std::exchange(request.waits_for_rows, false);
+      repeats ? machine.repeat() : machine.executed(request.went, machine.writes() != 0);
+    }
     if (state == Rejecting) machine.rejected();
   }
   if (machine.state() != Idle) passed.push_back(machine.state());
@@ -137,6 +142,7 @@ TEST(Machine, RandomRequestsReachEveryStateAndCommitOnlyWithTheLock) {
   std::set<State> reached{Idle, Dispatching};
   for (int round = 0; round < 20'000; ++round) {
     Machine machine(static_cast<Mode>(random() % 5));
+    if (machine.mode() == Mode::ReadCommitted && one_in(2)) machine.use_row_locks();
     while (machine.state() == Idle) {
       if (machine.may_yield() && one_in(3)) machine.yielded();
       Request request{.use = uses[random() % uses.size()],
@@ -145,7 +151,9 @@ TEST(Machine, RandomRequestsReachEveryStateAndCommitOnlyWithTheLock) {
                       .is_stale = one_in(3),
                       .conflicts = one_in(3),
                       .needs_view = one_in(2),
-                      .lacks_room = one_in(12)};
+                      .lacks_room = one_in(12),
+                      .waits_for_rows = one_in(3),
+                      .needs_exclusive_lock = one_in(4)};
       if (one_in(6)) request = {.kind = Statement::Setting, .needs_view = true};
       if (one_in(6)) request = {.kind = Statement::Control, .went = Went::Commit, .needs_view = true};
       for (const State state : run(machine, request)) reached.insert(state);
