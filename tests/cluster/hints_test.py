@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """A setup mistake gets a message that says what to do, and a correct setup gets no misleading one."""
 
+import contextlib
 import json
 import os
 import re
@@ -89,6 +90,24 @@ def test_recover_finds_the_directory_and_names_mistakes():
         ):
             got = run(BINARY, "recover", *args)
             assert got[0] == code and text in got[1], (args, got)
+
+
+def test_a_mistyped_command_gets_a_hint_and_still_starts_a_node():
+    def hints(output):
+        return re.findall(r'did you mean "rqlited (\w+)"', output)
+
+    binary = os.path.abspath(BINARY)
+    with Cluster(1) as cluster, contextlib.chdir(cluster.base):
+        for word, meant in (("docter", ["doctor"]), ("inti", ["init"]), ("./doctor", []), ("data", []), ("help", [])):
+            code, output = run(binary, word, "-fk")
+            assert code == 1 and hints(output) == meant, (word, output)
+        node = cluster.nodes[0]
+        addresses = {"RQLITED_HTTP_ADDR": node.http_addr, "RQLITED_RAFT_ADDR": node.raft_addr}
+        for meant in (["doctor"], []):  # the second time, the directory exists
+            with open(node.log_path, "wb") as log:
+                node.process = subprocess.Popen([binary, "docter"], stdout=log, stderr=log, env=os.environ | addresses)
+            node.wait_ready().kill()
+            assert hints(node.log()) == meant and os.path.exists("docter/node.json"), node.log()
 
 
 def test_the_join_probe_is_not_logged_but_an_http_client_is():

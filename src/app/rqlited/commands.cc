@@ -2,7 +2,11 @@
 
 #include <unistd.h>
 
+#include <cstdio>
+#include <string>
 #include <string_view>
+
+#include "config/go_flags.h"
 
 namespace rq::app {
 namespace {
@@ -19,6 +23,19 @@ constexpr Command kCommands[] = {
     {"recover", recover},
 };
 
+// Only a hint, because a new data directory may have any name.
+void suggest_command(const std::string& word) {
+  if (word.starts_with('-') || word.find('/') != std::string::npos || ::access(word.c_str(), F_OK) == 0) return;
+  bool unused = false;
+  config::FlagSet names("", "");  // for the same idea of similarity as with a mistyped flag
+  for (const Command& command : kCommands) names.boolean(command.name, unused, "");
+  for (const char* const name : {"help", "version"}) names.boolean(name, unused, "");  // config::parse() runs these
+  const std::string meant = names.nearest(word);
+  if (meant.empty() || meant == word) return;
+  std::fprintf(stderr, "%s is not a command, so it names a new data directory; did you mean \"rqlited %s\"?\n",
+               config::go_quoted(word).c_str(), meant.c_str());
+}
+
 }  // namespace
 
 std::optional<int> run_command(int argc, char** argv) {
@@ -29,6 +46,7 @@ std::optional<int> run_command(int argc, char** argv) {
   if (argc == 2 && std::string_view(argv[1]) == "init" && ::access("init/.", F_OK) == 0) return std::nullopt;
   for (const Command& command : kCommands)
     if (argv[1] == command.name) return command.run(argc - 1, argv + 1);
+  suggest_command(argv[1]);
   return std::nullopt;
 }
 

@@ -6,6 +6,7 @@
 namespace rq::app {
 
 // Runs the command that argv[1] names and gives its exit code; nullopt: it names none.
+// Prints a hint if argv[1] resembles a command and no file has that name.
 std::optional<int> run_command(int argc, char** argv);
 
 // The commands; argv[0] is the command's name. Each parses its own arguments.
