@@ -4,7 +4,7 @@ linearizable, all databases are equal.
 
 usage: torture.py [--minutes N | --rounds N] [--seconds S] [--nodes 3|5] [--seed S] [--network auto|namespaces|proxies]
 [--faults a,b]
-                  [--databases some|all|none] [--keep] [--verbose]
+                  [--databases some|all|none] [--row-locks some|all|none] [--keep] [--verbose]
 A round is a new cluster with a mix of faults and settings drawn from its seed, `--seconds` of faults, healing, checks.
 The seed decides what is done, not what the operating system makes of it: a second run is much alike, not the same.
 """
@@ -31,6 +31,7 @@ import harness  # noqa: E402
 import history  # noqa: E402
 import nemesis  # noqa: E402
 import network  # noqa: E402
+import row_locks  # noqa: E402
 import workloads  # noqa: E402
 from databases_harness import Scoped  # noqa: E402
 from harness import wait_for  # noqa: E402
@@ -420,10 +421,22 @@ def draw_database_faults(seed, options):
     return [] if options.faults else ["move"] + rng.sample(databases.FAULTS, rng.randint(2, 4))
 
 
+def draw_row_locks(seed, options, members):
+    """The workloads of a round with row locks, or None."""
+    drawn = random.Random(seed + " row locks").random() < 1 / 5
+    if not {"all": True, "none": False, "some": drawn}[options.row_locks]:
+        return None
+    other_modes = workloads.Transactions()
+    other_modes.threads, other_modes.pause = 1, 0.2  # most of them exclude all transactions with row locks
+    return [row_locks.RowLocks(members), other_modes, workloads.Bank(), workloads.Probe()]
+
+
 def round_(seed, options, net, figures):
     base = tempfile.mkdtemp(prefix="rq-torture-", dir=os.environ.get("RQ_TEST_DIR"))
     small_disks = can_mount(base)
     rng, kinds, args, jobs = draw(seed, options, small_disks)
+    locking = draw_row_locks(seed, options, lambda: cluster.members())
+    jobs = locking or jobs
     chance = random.Random(seed + " history")  # of its own, so that the seed's faults are the same either way
     more = draw_database_faults(seed, options)
     database = None if more is None else "x"
@@ -438,7 +451,7 @@ def round_(seed, options, net, figures):
             options.nodes,
             " ".join(args) or "default settings",
             " ".join(sorted(kinds)),
-            ", loads" if isinstance(jobs[0], workloads.Loads) else "",
+            ", loads" if isinstance(jobs[0], workloads.Loads) else ", row locks" if locking else "",
             ", named databases" if database else "",
         ),
         flush=True,
@@ -463,6 +476,8 @@ def round_(seed, options, net, figures):
         watch.start()
         with others, workloads.Clients(jobs, cluster.members, seed, 5, breaker.route()) as clients:
             wait_for(lambda: len(clients.successes) > 20, "the load to flow", 60)
+            if locking:
+                wait_for(lambda: locking[0].overlaps() or clients.broken, "transactions to overlap", 60)
             begin = time.monotonic()
             breaker.run(options.seconds)
             end = time.monotonic()
@@ -541,6 +556,7 @@ def main():
     parser.add_argument(
         "--databases", default="some", choices=("some", "all", "none"), help="which rounds use named databases"
     )
+    parser.add_argument("--row-locks", default="some", choices=("some", "all", "none"), help="which rounds use them")
     parser.add_argument(
         "--short", action="store_true", help="one round of a fixed seed and one of RQ_COMMIT_SEED, 8 s each"
     )
