@@ -6,6 +6,7 @@ from pathlib import Path
 
 from connections import feature_version
 from harness import BINARY, OLD_BINARY, OLD_FEATURE_VERSION, Cluster, mixed, run_tests, wait_for
+from history_harness import transfer_leadership
 
 TOP = Path(__file__).resolve().parents[2]
 sys.path += [str(TOP / "clients/python"), str(TOP / "tests/drivers")]
@@ -73,6 +74,28 @@ def test_read_committed_and_for_update_work_before_during_and_after_the_upgrade(
         deposit()
         deposit()
         assert cluster.leader().rows("SELECT v FROM t") == [[10]]
+
+
+@mixed(since=5, until=5)
+def test_row_locks_are_refused_until_all_nodes_are_upgraded():
+    with Cluster(2) as cluster:
+        new, old = cluster.nodes
+        new.binary = old.binary = OLD_BINARY
+        cluster.start()
+        assert new.stop() == 0
+        new.binary = BINARY
+        new.start().wait_ready()
+        transfer_leadership(cluster, new)
+        for node in cluster.nodes:
+            response = node.request("POST", "/db/execute", ["PRAGMA row_locks=ON"])
+            assert "upgrade" in response[1], response
+        assert old.stop() == 0
+        old.binary = BINARY
+        old.start().wait_ready()
+        wait_for(lambda: feature_version(cluster.leader()) >= 20, "the new feature version")
+        assert new.rows("PRAGMA row_locks") == [[0]]
+        new.execute("PRAGMA row_locks=ON")
+        assert old.rows("PRAGMA row_locks", "linearizable") == [[1]]
 
 
 if __name__ == "__main__":

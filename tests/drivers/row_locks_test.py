@@ -4,7 +4,7 @@
 import json
 
 from interleavings_test import in_background, run_tests
-from row_locking import Database, finished, outcome, wait_for
+from row_locking import Database, finished, outcome, rqlitepp, wait_for
 
 SCHEMA = """CREATE TABLE t(id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES(1, 0), (2, 0), (3, 0);
     CREATE TABLE late(id INTEGER PRIMARY KEY AUTOINCREMENT, parent REFERENCES t DEFERRABLE INITIALLY DEFERRED);
@@ -37,6 +37,14 @@ def test_waiters_are_served_in_order_and_the_last_one_ends_a_deadlock():
         f"""a: {ONE} | x: PRAGMA busy_timeout=1 | x: BEGIN | x: {TWO} | x: {ONE} -> !busy_timeout | x: COMMIT
         x: {VALUES} -> 0 1 0""",
     )
+
+
+def test_a_deadlock_after_a_savepoint_is_retryable():
+    with Database(1) as db, db.case(SCHEMA):
+        db.play(f"a: {ONE} | b: {TWO} | a: {TWO} -> waits | b: SAVEPOINT s")
+        error = in_background(db["b"].execute, ONE).exception(120)
+        assert isinstance(error, rqlitepp.OperationalError) and error.retryable, error
+        db.play("a: resumes -> 1")
 
 
 def test_a_statement_that_does_not_compile_disturbs_nobody():
