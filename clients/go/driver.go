@@ -1,9 +1,3 @@
-// Package rqlitepp is a database/sql driver for rqlite++ that continues when a node fails.
-//
-//	db, err := sql.Open("rqlitepp", "rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001,HOST3:4001/DATABASE")
-//
-// Nothing is lost or applied twice. A statement outside of a transaction succeeds. An open transaction is replayed on
-// another node, or fails with an error for which IsRetryable is true. The manual is docs/go.md.
 package rqlitepp
 
 import (

@@ -7,7 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from adapters import HERE, java_program
+from adapters import CLIENTS, HERE, java_program
 
 sys.path.append(str(HERE.parent / "cluster"))
 from harness import Cluster, run_tests  # noqa: E402
@@ -95,6 +95,17 @@ def test_sockets() -> None:
 def test_parsers_with_random_input() -> None:
     java, *rest = program("rqlitepp/ParsersTest")
     subprocess.run([java, "-ea", *rest, os.environ.get("RQ_COMMIT_SEED", "1")], timeout=300, check=True)
+
+
+def test_the_example_of_the_javadoc() -> None:
+    comment = (CLIENTS / "java/src/main/java/rqlitepp/package-info.java").read_text().replace("\n *", "\n")
+    example = comment.partition("<pre>{@code")[2].partition("}</pre>")[0]
+    main = f"public static void main(String[] arguments) throws Exception {{ String url = arguments[0]; {example} }}"
+    with Cluster(1) as cluster:
+        source = Path(cluster.base, "Example.java")
+        source.write_text(f"import rqlitepp.*; class Example {{ {main} }}")
+        url = "jdbc:rqlite://" + cluster.start().leader().http_addr
+        assert subprocess.check_output([*program("EnvironmentTest")[:-1], source, url], text=True) == "1\n"
 
 
 if __name__ == "__main__":

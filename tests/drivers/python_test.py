@@ -5,6 +5,7 @@ import asyncio
 import contextlib
 import datetime
 import decimal
+import doctest
 import functools
 import itertools
 import os
@@ -375,6 +376,13 @@ def test_run_transaction_repeats_only_after_a_retryable_error():
     assert connection.run_transaction(work) == "done" and calls == [1, 1, 1]
     raised(rqlitepp.IntegrityError, connection.run_transaction, work)
     assert not connection.in_transaction and connection.execute("SELECT * FROM t").fetchall() == [(1,)]
+
+
+def test_the_examples_of_the_docstrings():
+    for module in (rqlitepp, rqlitepp.aio):
+        text = module.__doc__.replace("rqlite://localhost:4001", new_database())
+        result = doctest.DocTestRunner().run(doctest.DocTestParser().get_doctest(text, {}, module.__name__, None, 0))
+        assert result.attempted and not result.failed
 
 
 if __name__ == "__main__":

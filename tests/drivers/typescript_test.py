@@ -137,11 +137,14 @@ def test_a_node_that_is_not_trusted_gets_no_password():
 def test_the_examples_of_the_manual():
     examples = [driver_example(heading, "typescript.md") for heading in ("Connect", "Transactions", "Large results")]
     (typescript_project() / "manual.mts").write_text("".join(examples))
+    declarations = (typescript_project() / "node_modules/rqlitepp/dist/client.d.ts").read_text().replace("\n *", "\n")
+    (typescript_project() / "tsdoc.mts").write_text(declarations.partition("```ts")[2].partition("```")[0])
     modules = TOP / "build/console-tools/node_modules"
     options = ["--strict", "--module", "nodenext", "--typeRoots", modules / "@types", "--types", "node"]
-    node("", modules / "typescript/lib/tsc.js", *options, "--skipLibCheck", "manual.mts")
+    node("", modules / "typescript/lib/tsc.js", *options, "--skipLibCheck", "manual.mts", "tsdoc.mts")
     with new_cluster() as cluster:
         assert node(cluster.start().leader().http_addr, "manual.mjs") == "100\npaid not enough money\n1 30\n2 70\n"
+        assert node(cluster.leader().http_addr, "tsdoc.mjs") == "teapot\n"
 
 
 if __name__ == "__main__":

@@ -1,6 +1,16 @@
 """A DB-API 2.0 driver for rqlite++ that behaves like `sqlite3` and survives the failure of a node.
 
 `rqlitepp.aio` has the same interface for asyncio. `rqlitepp.sqlalchemy` and `rqlitepp.django` build on this module.
+
+>>> import rqlitepp
+>>> db = rqlitepp.connect("rqlite://localhost:4001")
+>>> cursor = db.execute("CREATE TABLE IF NOT EXISTS orders(id INTEGER PRIMARY KEY, item TEXT)")
+>>> with db:  # commits, or rolls back after an exception
+...     db.execute("INSERT INTO orders(item) VALUES(?) RETURNING item", ["teapot"]).fetchall()
+[('teapot',)]
+>>> db.run_transaction(lambda db: db.execute("DELETE FROM orders WHERE item = 'teapot'").rowcount)
+1
+>>> db.close()
 """
 
 import datetime

@@ -40,7 +40,16 @@ def connect(
     detect_types: int = 0,
     **options: object,
 ) -> Connection:
-    """`isolation_level`, `autocommit` and `detect_types` are as in `sqlite3`. Other options override the URL's."""
+    """Opens a connection, which moves to another node of the URL when its node fails.
+
+    Args:
+        url: In production, rqlites://USER:SECRET@db1,db2,db3/DATABASE?ca=ca.pem&transaction_mode=read_committed.
+        isolation_level: As in `sqlite3`, or "READ COMMITTED" or "CONCURRENT". The default is the URL's mode.
+        autocommit: As in `sqlite3`. By default, a statement that changes rows begins a transaction.
+        converters: Maps declared types, in lower case, to functions that take the stored value.
+        detect_types: As in `sqlite3`.
+        options: These override the options of the URL, such as `statement_timeout`.
+    """
     settings = _url.parse(url, options)
     transport, session = BlockingTransport(settings), Session(settings)
     return Connection(transport, session, isolation_level, autocommit, converters or {}, detect_types)

@@ -129,6 +129,7 @@ class BaseConnection:
         self._autocommit = _checked_autocommit(value)
 
     def getlimit(self, category: int, /) -> int:
+        """Returns the server's limit for one of sqlite3's constants SQLITE_LIMIT_*."""
         self._check_open()
         if category not in _LIMITS:
             raise ProgrammingError("the category must be one of sqlite3's constants SQLITE_LIMIT_*")
@@ -333,34 +334,43 @@ class BaseCursor:
 
 
 class Cursor(BaseCursor):
+    """Runs statements, and iterates over the rows of the last one."""
+
     def __init__(self, connection: "Connection") -> None:
         super().__init__(connection)
         self.connection = connection
 
     def execute(self, sql: str, parameters: Parameters = (), /) -> Self:
+        """Runs one statement, with a sequence for `?` or a mapping for `:name`, and receives its whole result."""
         self.connection._run(self._execute(sql, parameters))
         return self
 
     def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Self:
+        """Runs a write for each set of parameters. In autocommit mode, each of them commits separately."""
         self.connection._run(self._execute_many(sql, parameters))
         return self
 
     def executescript(self, script: str, /) -> Self:
+        """Runs statements until one fails. With the default `autocommit`, it first commits an open transaction."""
         self.connection._run(self._execute_script(script))
         return self
 
     def fetchone(self) -> Any:
+        """Returns the next row, or None after the last."""
         self._check_open()
         row = next(self._rows, None)
         return None if row is None else self._presented(row)
 
     def fetchmany(self, size: int | None = None) -> list[Any]:
+        """Returns up to `size` rows, by default `arraysize`."""
         return self._fetch(self.arraysize if size is None else size)
 
     def fetchall(self) -> list[Any]:
+        """Returns the remaining rows."""
         return self._fetch(None)
 
     def close(self) -> None:
+        """Discards the remaining rows. The transaction stays open."""
         self._rows, self._closed = iter(()), True
 
     def __iter__(self) -> Self:
@@ -383,7 +393,7 @@ class Cursor(BaseCursor):
 
 
 class Connection(BaseConnection):
-    """Threads may share it, but then also share its transaction."""
+    """The result of connect(). Threads may share it, but then also share its transaction."""
 
     def __init__(
         self,
@@ -410,21 +420,27 @@ class Connection(BaseConnection):
         return self._run(self._total_changes())
 
     def cursor(self, factory: Callable[["Connection"], Cursor] = Cursor) -> Cursor:
+        """Returns a new cursor, which shares this connection's transaction."""
         return factory(self)
 
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
+        """Calls Cursor.execute() on a new cursor, and returns that cursor."""
         return self.cursor().execute(sql, parameters)
 
     def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Cursor:
+        """Calls Cursor.executemany() on a new cursor, and returns that cursor."""
         return self.cursor().executemany(sql, parameters)
 
     def executescript(self, script: str, /) -> Cursor:
+        """Calls Cursor.executescript() on a new cursor, and returns that cursor."""
         return self.cursor().executescript(script)
 
     def commit(self) -> None:
+        """Commits any open transaction. After OutcomeUnknown, it may or may not have committed."""
         self._run(self._end("COMMIT"))
 
     def rollback(self) -> None:
+        """Rolls back any open transaction, including one that was aborted."""
         self._run(self._end("ROLLBACK"))
 
     def ping(self) -> None:
@@ -446,11 +462,12 @@ class Connection(BaseConnection):
         warnings.warn(f"the server cannot call the Python function {name}(); {effect}", stacklevel=2)
 
     def create_aggregate(self, name: str, n_arg: int, aggregate_class: object) -> None:
+        """Only warns or fails, as create_function() does."""
         self.create_function(name, n_arg, aggregate_class)
 
     def run_transaction(self, function: Callable[[Self], T]) -> T:
         """Calls `function` in a transaction and commits it. After a retryable error it does so again, until
-        failover_timeout has passed."""
+        failover_timeout has passed, so `function` must have no effect outside of the database."""
         patience = Patience(self._session.settings.failover_timeout)
         while True:
             try:

@@ -8,6 +8,8 @@ class Warning(sqlite3.Warning):
 
 
 class Error(sqlite3.Error):
+    """The base of all errors. `sqlite_errorname` is the extended result code, such as SQLITE_CONSTRAINT_UNIQUE."""
+
     def __init__(self, message: str, name: str = "SQLITE_ERROR") -> None:
         super().__init__(message)
         self.sqlite_errorname = name
@@ -20,35 +22,35 @@ class Error(sqlite3.Error):
 
 
 class InterfaceError(Error, sqlite3.InterfaceError):
-    pass
+    """The driver was misused, for example with an invalid URL."""
 
 
 class DatabaseError(Error, sqlite3.DatabaseError):
-    pass
+    """The base of the errors that concern the database."""
 
 
 class DataError(DatabaseError, sqlite3.DataError):
-    pass
+    """A value is too large."""
 
 
 class OperationalError(DatabaseError, sqlite3.OperationalError):
-    pass
+    """The SQL is invalid, the write lock was not free in time, or no node was available, among other causes."""
 
 
 class IntegrityError(DatabaseError, sqlite3.IntegrityError):
-    pass
+    """A constraint was violated."""
 
 
 class InternalError(DatabaseError, sqlite3.InternalError):
-    pass
+    """SQLite has reported an internal error."""
 
 
 class ProgrammingError(DatabaseError, sqlite3.ProgrammingError):
-    pass
+    """A call is invalid, for example on a closed connection."""
 
 
 class NotSupportedError(DatabaseError, sqlite3.NotSupportedError):
-    pass
+    """The server or the transaction mode does not have this feature."""
 
 
 class TransactionAborted(OperationalError):

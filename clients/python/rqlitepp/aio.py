@@ -1,4 +1,15 @@
-"""The driver for asyncio. A task that is canceled during a statement rolls its transaction back."""
+"""The driver for asyncio. A task that is canceled during a statement rolls its transaction back.
+
+>>> import asyncio, rqlitepp.aio
+>>> async def main():
+...     db = await rqlitepp.aio.connect("rqlite://localhost:4001")
+...     try:
+...         return [row async for row in await db.execute("SELECT upper(?)", ["teapot"])]
+...     finally:
+...         await db.close()
+>>> asyncio.run(main())
+[('TEAPOT',)]
+"""
 
 import asyncio
 import contextlib
@@ -41,32 +52,41 @@ async def connect(
 
 
 class Cursor(BaseCursor):
+    """Runs statements, and iterates over the rows of the last one."""
+
     def __init__(self, connection: "Connection") -> None:
         super().__init__(connection)
         self.connection = connection
 
     async def execute(self, sql: str, parameters: Parameters = (), /) -> Self:
+        """Runs one statement, with a sequence for `?` or a mapping for `:name`, and receives its whole result."""
         await self.connection._run(self._execute(sql, parameters))
         return self
 
     async def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Self:
+        """Runs a write for each set of parameters. In autocommit mode, each of them commits separately."""
         await self.connection._run(self._execute_many(sql, parameters))
         return self
 
     async def executescript(self, script: str, /) -> Self:
+        """Runs statements until one fails. With the default `autocommit`, it first commits an open transaction."""
         await self.connection._run(self._execute_script(script))
         return self
 
     async def fetchone(self) -> Any:
+        """Returns the next row, or None after the last."""
         return next(iter(self._fetch(1)), None)
 
     async def fetchmany(self, size: int | None = None) -> list[Any]:
+        """Returns up to `size` rows, by default `arraysize`."""
         return self._fetch(self.arraysize if size is None else size)
 
     async def fetchall(self) -> list[Any]:
+        """Returns the remaining rows."""
         return self._fetch(None)
 
     async def close(self) -> None:
+        """Discards the remaining rows. The transaction stays open."""
         self._rows, self._closed = iter(()), True
 
     def __aiter__(self) -> Self:
@@ -80,7 +100,7 @@ class Cursor(BaseCursor):
 
 
 class Connection(BaseConnection):
-    """Tasks may share it, but then also share its transaction."""
+    """The result of connect(). Tasks may share it, but then also share its transaction."""
 
     def __init__(
         self,
@@ -94,21 +114,27 @@ class Connection(BaseConnection):
         self._transport = StreamTransport(session.settings)
 
     def cursor(self) -> Cursor:
+        """Returns a new cursor, which shares this connection's transaction."""
         return Cursor(self)
 
     async def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
+        """Calls Cursor.execute() on a new cursor, and returns that cursor."""
         return await self.cursor().execute(sql, parameters)
 
     async def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Cursor:
+        """Calls Cursor.executemany() on a new cursor, and returns that cursor."""
         return await self.cursor().executemany(sql, parameters)
 
     async def executescript(self, script: str, /) -> Cursor:
+        """Calls Cursor.executescript() on a new cursor, and returns that cursor."""
         return await self.cursor().executescript(script)
 
     async def commit(self) -> None:
+        """Commits any open transaction. After OutcomeUnknown, it may or may not have committed."""
         await self._run(self._end("COMMIT"))
 
     async def rollback(self) -> None:
+        """Rolls back any open transaction, including one that was aborted."""
         await self._run(self._end("ROLLBACK"))
 
     async def total_changes(self) -> int:

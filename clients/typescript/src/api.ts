@@ -1,5 +1,6 @@
 // The public types. A Client is assignable to the Client of @libsql/client.
 
+/** The settings of `createClient()`. Any other property is refused. */
 export interface Config {
   /** rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001/DATABASE?OPTION=VALUE, or rqlites:// for TLS. */
   url: string;
@@ -10,11 +11,16 @@ export interface Config {
 
 /** How integers are returned. Beyond 2^53, the default "number" throws a RangeError, and "auto" returns a bigint. */
 export type IntMode = "number" | "bigint" | "string" | "auto";
+/** "write" takes the write lock at BEGIN, and "read" is a snapshot. See docs/reference/transactions.md for all. */
 export type TransactionMode = "write" | "read" | "deferred" | "concurrent" | "read_committed";
 
+/** A value in a result. */
 export type Value = null | string | number | bigint | ArrayBuffer;
+/** An argument. A number is bound as REAL, a bigint as INTEGER, and a Date as milliseconds since 1970. */
 export type InValue = Value | boolean | Uint8Array | Date;
+/** An array for `?`, or an object for named parameters such as `:id`. */
 export type InArgs = InValue[] | Record<string, InValue>;
+/** SQL and its arguments. The signal ends the statement as `statement_timeout` does. */
 export type InStatement = string | { sql: string; args?: InArgs | undefined; signal?: AbortSignal | undefined };
 export type BatchStatement = InStatement | [string, InArgs?];
 
@@ -25,6 +31,7 @@ export interface Row {
   [name: string]: Value;
 }
 
+/** The complete result of one statement. */
 export interface ResultSet {
   columns: string[];
   columnTypes: string[];
@@ -35,7 +42,13 @@ export interface ResultSet {
   toJSON(): unknown;
 }
 
+/** What a client, a reserved connection and a transaction have in common. */
 export interface Queryable {
+  /**
+   * Runs one statement, and holds all of its rows in memory.
+   *
+   * @throws `RqliteError`. If its code is OUTCOME_UNKNOWN, check the data before you repeat the write.
+   */
   execute(statement: InStatement, args?: InArgs): Promise<ResultSet>;
   /** Runs the statements of a script until one fails. It adds no transaction. */
   executeMultiple(sql: string): Promise<void>;
@@ -62,6 +75,7 @@ export interface Client extends Queryable {
   batch(statements: BatchStatement[], mode?: TransactionMode): Promise<ResultSet[]>;
   /** A batch with foreign keys turned off. An element without arguments may be a script. */
   migrate(statements: BatchStatement[]): Promise<ResultSet[]>;
+  /** Begins a transaction that you must end with `commit()`, `rollback()` or `close()`. It is not retried. */
   transaction(mode?: TransactionMode): Promise<Transaction>;
   /** Commits the work, and repeats it after a retryable error. It must have no effect outside of the database. */
   runTransaction<T>(work: (transaction: Transaction) => Promise<T>, mode?: TransactionMode): Promise<T>;

@@ -23,7 +23,24 @@ const ALTERNATIVES: Record<string, string> = {
   timeout: "use the URL options statement_timeout and failover_timeout",
 };
 
-/** Checks the configuration, but does not contact a node. */
+/**
+ * Creates a pool of connections. It checks the configuration, but does not contact a node.
+ *
+ * @param config - The settings, or only the URL.
+ * @example
+ * ```ts
+ * import { createClient } from "rqlitepp";
+ *
+ * const db = createClient({ url: process.env.DATABASE_URL! });
+ * await db.execute("CREATE TABLE IF NOT EXISTS orders(id INTEGER PRIMARY KEY, item TEXT)");
+ * const item = await db.runTransaction(async (tx) => {
+ *   const { rows } = await tx.execute("INSERT INTO orders(item) VALUES(?) RETURNING item", ["teapot"]);
+ *   return rows[0].item;
+ * });
+ * console.log(item); // prints teapot
+ * db.close();
+ * ```
+ */
 export function createClient(config: Config | string): Client {
   return new PooledClient(typeof config === "string" ? { url: config } : config);
 }

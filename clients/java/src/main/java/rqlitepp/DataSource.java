@@ -22,6 +22,7 @@ public final class DataSource implements javax.sql.DataSource, Unwrappable, Seri
     public DataSource() {
     }
 
+    /** Takes a URL of {@link Driver}, which is checked when a connection is opened. */
     public DataSource(String url) {
         this.url = url;
     }
@@ -47,10 +48,15 @@ public final class DataSource implements javax.sql.DataSource, Unwrappable, Seri
         return connection;
     }
 
+    /** Returns the URL as it was set, including any password. */
     public String getUrl() { return url; }
+    /** Sets the URL of later connections. */
     public void setUrl(String value) { url = value; }
+    /** Returns the value of {@link #setUser}, not the user in the URL. */
     public String getUser() { return user; }
+    /** Overrides the user in the URL. */
     public void setUser(String value) { user = value; }
+    /** Overrides the password in the URL. It needs no percent-encoding. */
     public void setPassword(String value) { password = value; }
     @Override public int getLoginTimeout() { return loginTimeout; }
     @Override public void setLoginTimeout(int seconds) { loginTimeout = seconds; }

@@ -9,15 +9,22 @@ public final class Transactions {
     private Transactions() {
     }
 
-    /** It may run several times, so it must have no effect outside of the database. */
+    /** The body of a transaction. It may run several times, so it must have no effect outside of the database. */
     @FunctionalInterface
     public interface Work<T> {
+        /** Runs the statements on this connection, without committing them. */
         T run(Connection connection) throws SQLException;
     }
 
     /**
      * Runs the work in a transaction that has the write lock, and commits it. After a retryable error it does so again,
-     * until failover_timeout has passed. The connection may be from a pool, and must have no open transaction.
+     * until failover_timeout has passed.
+     *
+     * @param <T> the type of the result
+     * @param connection a connection without an open transaction, which may be from a pool
+     * @param work the body of the transaction, which is rolled back if it throws
+     * @return the result of the attempt that has committed
+     * @throws SQLException the error of the last attempt; with SQLSTATE 08007, that attempt may have committed
      */
     public static <T> T run(Connection connection, Work<T> work) throws SQLException {
         JdbcConnection own = connection.unwrap(JdbcConnection.class);
