@@ -38,8 +38,7 @@ class Worker:
 
 def workers_survive_a_killed_leader() -> None:
     with application() as shop, contextlib.ExitStack() as cleanup:
-        secure = shop.setting("Go").rpartition("&")[0] + "&"  # the mode is that of java.md
-        properties = re.sub(r"rqlite://[^?]*\?", secure, driver_example("Spring Boot", "java.md"))
+        properties = shop.adapt(driver_example("Spring Boot", "java.md"))
         Path("application.properties").write_text(properties)
         stop = Path(shop.cluster.base, "stop")
         workers = [Worker(name, stop) for name in "ab"]

@@ -66,7 +66,7 @@ class SpringShop:
     def install(self, folder: str) -> tuple[list[str], str]:
         _, versions = SPRING.install(folder)
         manual = "".join(driver_example(heading, "java.md") for heading in ("Spring Boot", "Quartz"))
-        properties = SHOP_PROPERTIES + re.sub(r"rqlite://.*", "${DATABASE_URL}", manual)
+        properties = SHOP_PROPERTIES + re.sub(r"rqlites://.*", "${DATABASE_URL}", manual)
         Path(folder, "application.properties").write_text(properties)
         (jar,) = (name for name in Path(folder, "path").read_text().split(":") if "/quartz-scheduler/" in name)
         script = zipfile.Path(jar, "org/quartz/impl/jdbcjobstore/tables_postgres.sql").read_text()
