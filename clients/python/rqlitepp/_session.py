@@ -385,7 +385,7 @@ class Session:
                     break
                 yield from self._replay(transaction, reply.cause or "other", reply.message, patience)
             reply.preceding = len(unsent)
-            if unsent and reply.count <= len(unsent):
+            if unsent and reply.count <= len(unsent) and reply.state != "aborted":
                 what = "the transaction could not begin" if transaction.unsent_begin else "a savepoint has failed"
                 raise TransactionAborted(f"{what}: {reply.message}")
         except (TransactionAborted, Unavailable, Interrupted) as error:
@@ -397,7 +397,7 @@ class Session:
             elif not transaction.has_begun:
                 self._transaction = None
             raise
-        if reply.state == "aborted":  # a concurrent transaction has conflicted
+        if reply.state == "aborted":  # by a conflict or a deadlock, which is then the only result of the request
             yield from self._abort(transaction, TransactionAborted(reply.message, reply.cause or "conflict"))
             raise error_named(reply.code or "SQLITE_ERROR", reply.message)
         transaction.record(statement, body, reply, self.settings.replay)
