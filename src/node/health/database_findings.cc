@@ -38,6 +38,7 @@ class DatabaseCheck {
     check_distance();
     check_move();
     check_quota();
+    check_row_locks();
     if (group_.leading != nullptr && !group_.leading->divergence().empty())
       add(Level::Bad, "diverged", "writes fail: " + group_.leading->divergence(),
           R"(see "Resolve replica divergence" in docs/recovery.md)");
@@ -199,6 +200,13 @@ class DatabaseCheck {
           "it uses " + friendly_size(static_cast<std::uint64_t>(bytes)) + " of its quota of " +
               friendly_size(static_cast<std::uint64_t>(quota)) + "; writes that would exceed the quota fail",
           "raise max_bytes with `PATCH /databases/" + name_ + "`, or delete rows and run VACUUM");
+  }
+
+  void check_row_locks() {
+    if (group_.leading == nullptr || group_.leading->row_lock_obstacle().empty()) return;
+    add(Level::Warning, "row_locks_unused",
+        "row_locks is on, but write transactions run one at a time because of " + group_.leading->row_lock_obstacle(),
+        R"(see "What stays serial" in docs/reference/row-locks.md; to keep the schema, run `PRAGMA row_locks=OFF`)");
   }
 
   void check_jobs(const Copy& copy) {

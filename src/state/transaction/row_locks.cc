@@ -9,7 +9,7 @@ namespace rq::transaction {
 Result<std::shared_ptr<const executor::RowSchema>> RowLocks::schema_of(executor::PrivateView& view,
                                                                        const Gate::Mark& mark) {
   if (!executor::row_locks(view.settings())) return nullptr;
-  const std::lock_guard lock(mutex_);
+  const std::lock_guard lock(schema_mutex_);
   if (mark.all_written > all_written_) {  // a table may be new, or its sequence reset
     all_written_ = mark.all_written;
     rowids_.reset();
@@ -21,19 +21,21 @@ Result<std::shared_ptr<const executor::RowSchema>> RowLocks::schema_of(executor:
       log::warn("store", "transactions take the write lock instead of row locks, because of " + schema_->obstacle());
   }
   if (schema_->obstacle().empty()) return schema_;
+  const std::lock_guard obstacle_lock(obstacle_mutex_);
+  obstacle_ = schema_->obstacle();
   obstacle_at_ = mark.all_written;
   return nullptr;
 }
 
-bool RowLocks::has_obstacle(const Gate::Mark& now) const {
-  const std::lock_guard lock(mutex_);
-  return obstacle_at_ == now.all_written;
+std::string RowLocks::obstacle(const Gate::Mark& now) const {
+  const std::lock_guard lock(obstacle_mutex_);
+  return obstacle_at_ == now.all_written ? obstacle_ : std::string();
 }
 
 void RowLocks::leadership_ended() {
   rowids_.reset();
-  const std::lock_guard lock(mutex_);
-  obstacle_at_.reset();
+  const std::lock_guard lock(obstacle_mutex_);
+  obstacle_.clear();
 }
 
 LockTable::Attempt RowLocks::try_lock_to_commit(LockTable::Owner owner, std::vector<RowLock>& wanted,

@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
-#include <optional>
+#include <string>
 #include <vector>
 
 #include "executor/private_view.h"
@@ -32,8 +32,9 @@ class RowLocks {
   // Of a view without changes; `mark` was taken before its snapshot. Null: row locks are off, or it has an obstacle.
   Result<std::shared_ptr<const executor::RowSchema>> schema_of(executor::PrivateView& view, const Gate::Mark& mark);
   // Whether the schema is known to have one, so that transactions need not try.
-  [[nodiscard]] bool has_obstacle(const Gate::Mark& now) const;
-  void leadership_ended();
+  [[nodiscard]] bool has_obstacle(const Gate::Mark& now) const { return !obstacle(now).empty(); }
+  [[nodiscard]] std::string obstacle(const Gate::Mark& now) const;  // empty: none is known
+  void leadership_ended();                                          // does not wait for SQLite
 
   // Before a proposal: if `wanted` is granted, adds and tries the locks that keep the tables of `use.used` as they are
   // until then, and that announce a change of `use.written`. A wait for rows must not delay other commits.
@@ -42,11 +43,13 @@ class RowLocks {
  private:
   LockTable table_;
   executor::RowidCounters rowids_;
-  mutable std::mutex mutex_;  // guards the rest
+  std::mutex schema_mutex_;  // guards the next three, and is held while the schema is read
   std::shared_ptr<const executor::RowSchema> schema_;
   executor::PrivateView::Layout layout_;  // of schema_
   std::uint64_t all_written_ = 0;         // the newest Gate::Mark::all_written
-  std::optional<std::uint64_t> obstacle_at_;
+  mutable std::mutex obstacle_mutex_;     // guards the rest
+  std::string obstacle_;
+  std::uint64_t obstacle_at_ = 0;
 };
 
 }  // namespace rq::transaction

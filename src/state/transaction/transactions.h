@@ -66,6 +66,7 @@ class Transactions {
     LockTable::Stats row_locks;
   };
   Stats stats() const;
+  std::string row_lock_obstacle() const { return around_.row_locks.obstacle(around_.gate.mark()); }
   std::vector<TransactionFacts> list() const;
   // Rolls back the transaction with this TransactionFacts::key. False: it has ended, or is being committed.
   bool cancel(const std::string& key);
