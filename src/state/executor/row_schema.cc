@@ -10,8 +10,22 @@
 #include "base/letters.h"
 #include "executor/writer.h"
 #include "sql/captured_tables.h"
+#include "sql/tokens.h"
 
 namespace rq::executor {
+
+// A table can have one of these names too, but its list of columns is never empty.
+bool reads_counters(std::string_view text) {
+  std::size_t at = 0;
+  std::string_view name, opening;
+  for (sql::Token next; (next = sql::next_token(text, at)).kind != sql::Token::Kind::End;
+       name = std::exchange(opening, next.text)) {
+    if (opening != "(" || next.text != ")") continue;
+    const std::string called = lower_case(sql::TokenCursor(name).take_name().value_or(""));
+    if (called == "last_insert_rowid" || called == "changes" || called == "total_changes") return true;
+  }
+  return false;
+}
 
 // It uses PRAGMA statements, because a user's table can hide their table-valued functions.
 class RowSchema::Reader {
@@ -21,11 +35,13 @@ class RowSchema::Reader {
   Result<> read() {
     RQ_TRY(const Rows encoding, query("PRAGMA encoding"));
     if (encoding.at(0)[0] != "UTF-8") schema_.obstacle_ = "the encoding " + encoding[0][0];
-    RQ_TRY(const Rows objects, query("SELECT type, name, ifnull(rootpage, 0) FROM main.sqlite_schema"));
+    RQ_TRY(const Rows objects,
+           query("SELECT type, name, ifnull(rootpage, 0), ifnull(sql, '') FROM main.sqlite_schema"));
     std::vector<std::string> tables;
     for (const Row& object : objects) {
       const std::string &type = object[0], &name = object[1];
       const unsigned root = roots_[name] = static_cast<unsigned>(std::stoul(object[2]));
+      schema_.reads_counters_ |= executor::reads_counters(object[3]);
       if (type == "trigger") schema_.obstacle_ = "the trigger " + sql::quoted_name(name);
       if (type == "table" && root == 0) schema_.obstacle_ = "the virtual table " + sql::quoted_name(name);
       if (type == "table" && !lower_case(name).starts_with("sqlite_")) tables.push_back(name);

@@ -21,6 +21,9 @@ namespace rq::executor {
 
 class Writer;
 
+// Whether it calls last_insert_rowid(), changes() or total_changes().
+bool reads_counters(std::string_view text);
+
 class RowSchema {
  public:
   using Positions = std::vector<std::size_t>;
@@ -59,7 +62,8 @@ class RowSchema {
 
   // What keeps this schema from using row locks, such as `trigger "audit"`. Empty: nothing.
   [[nodiscard]] const std::string& obstacle() const { return obstacle_; }
-  [[nodiscard]] const Tree* tree(unsigned root_page) const;  // null: it is SQLite's own
+  [[nodiscard]] bool reads_counters() const { return reads_counters_; }  // in a view, a default or a check
+  [[nodiscard]] const Tree* tree(unsigned root_page) const;              // null: it is SQLite's own
 
   static std::uint64_t id_of(std::string_view name);
   // Adds a value to the hash of a key. Values that are equal under the collation have the same result.
@@ -70,6 +74,7 @@ class RowSchema {
   class Reader;
 
   std::string obstacle_;
+  bool reads_counters_ = false;
   std::map<std::string, Table> tables_;  // by the name in lower case
   std::deque<ForeignKey> foreign_keys_;
   std::unordered_map<unsigned, Tree> trees_;

@@ -3,22 +3,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/letters.h"
 #include "sql/statement_facts.h"
-#include "sql/tokens.h"
 
 namespace rq::transaction {
 namespace {
 
 constexpr std::size_t kTrialRequestBytesMax = 1U << 20, kTrialBytesMax = 8U << 20;
-
-bool reads_counters(const pb::Statement& statement) {
-  std::size_t at = 0;
-  for (sql::Token name, next; (next = sql::next_token(statement.sql(), at)).kind != sql::Token::Kind::End; name = next)
-    for (const char* function : {"last_insert_rowid", "changes", "total_changes"})
-      if (next.text == "(" && equal_but_case(name.text, function)) return true;
-  return false;
-}
 
 // A statement that does not compile counts as using all tables, but a typo must not wait for all transactions.
 bool is_mistaken(const pb::Request& request, executor::PrivateView& view) {
@@ -34,7 +24,8 @@ bool TrialWrite::is_possible(const pb::Request& request, const sql::TableUse& us
   const bool is_one_statement = std::ranges::count(request.statements(), false, &pb::Statement::has_setting) == 1;
   return (!use.used.is_all() || is_one_statement) && request.ByteSizeLong() <= kTrialRequestBytesMax &&
          (sql::examine(request) & ~kAllowed) == 0 &&
-         (request.has_session() || std::ranges::none_of(request.statements(), reads_counters));
+         (request.has_session() ||
+          std::ranges::none_of(request.statements(), executor::reads_counters, &pb::Statement::sql));
 }
 
 TrialWrite::TrialWrite(Gate& gate, RowLocks& shared, pb::Request request, sql::TableUse use, Host host)
@@ -80,8 +71,8 @@ void TrialWrite::run(const Snapshot& snapshot) {
 Result<bool> TrialWrite::record(const Snapshot& snapshot) {
   executor::PrivateView& view = snapshot.view;
   RQ_TRY(const auto schema, shared_.schema_of(view, snapshot.mark));
-  if (!schema || !(use_.covers(view.uses_of(request_)) || (use_.written.empty() && is_mistaken(request_, view))))
-    return false;
+  if (!schema || (schema->reads_counters() && !request_.has_session())) return false;
+  if (!(use_.covers(view.uses_of(request_)) || (use_.written.empty() && is_mistaken(request_, view)))) return false;
   if (!request_.has_trial()) request_.mutable_trial()->set_seed(snapshot.context.seed);
   request_.mutable_trial()->set_wall_ms(snapshot.context.wall_ms);
   executor::Recording recording;
