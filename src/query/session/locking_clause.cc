@@ -58,6 +58,16 @@ std::optional<Clause> take_clause(sql::TokenCursor tokens, std::size_t begin) {
   return ends ? std::optional(clause) : std::nullopt;
 }
 
+// UPDATE or DELETE ... (SELECT ... FOR UPDATE), as job queues send it. The leader checks the rest of its form.
+bool may_be_claim(std::string_view statement, const Clause& clause) {
+  sql::TokenCursor before(statement.substr(0, clause.begin)), after(statement.substr(clause.end));
+  if (clause.details.strength() != Details::UPDATE || !is_one_of(before.token(), {"update", "delete"})) return false;
+  for (; !before.at_end(); before.advance())
+    if (equal_but_case(before.token(), "returning")) return false;
+  while (!after.at_end() && !is_one_of(after.token(), {"(", ")"})) after.advance();  // LIMIT can follow the clause
+  return after.take(")") && (after.at_end() || after.take("returning"));
+}
+
 template <class Visit>
 void for_each_clause(std::string_view statement, Visit visit) {
   const auto same = [](char a, char b) { return lower_letter(a) == b; };
@@ -95,7 +105,7 @@ Details locking_details(std::string_view statement) {
   int count = 0;
   for_each_clause(statement, [&](const Clause& clause) {
     details = clause.details;
-    if (++count > 1) details.set_is_complex(true);
+    details.set_is_complex(++count > 1 || (details.is_complex() && !may_be_claim(statement, clause)));
   });
   return details;
 }

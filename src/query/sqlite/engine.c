@@ -5,6 +5,7 @@
 
 struct ExprList;
 struct FKey;
+struct Expr;
 struct Parse;
 struct Select;
 struct Table;
@@ -29,6 +30,7 @@ static int report_key_probe(struct Vdbe* vdbe, const struct VdbeOp* op);
 static void report_rowid_probe(struct Vdbe* vdbe, const struct VdbeOp* op);
 static void report_returned_row(struct Vdbe* vdbe, const struct VdbeOp* op);
 static int add_row_keys(struct Parse* parse, struct Select* select);
+static int filter_claim(struct Parse* parse, const struct Expr* where);
 static void filter_row(struct sqlite3_context* context, int count, struct sqlite3_value** values);
 static const struct Table* hidden_table(struct sqlite3* db);
 static int omit_own_table(struct Parse* parse, struct Select* select);

@@ -135,6 +135,7 @@ void* sqlite3_preupdate_hook(sqlite3* db,
                              void (*hook)(void* context, sqlite3* db, int op, const char* schema, const char* table,
                                           sqlite3_int64 old_row_id, sqlite3_int64 new_row_id),
                              void* context);
+int sqlite3_preupdate_depth(sqlite3* db);
 int sqlite3_preupdate_old(sqlite3* db, int column, sqlite3_value** value);
 int sqlite3_preupdate_new(sqlite3* db, int column, sqlite3_value** value);
 int sqlite3_preupdate_blobwrite(sqlite3* db);
@@ -223,6 +224,7 @@ void rq_each_read_table(sqlite3_stmt* statement, void (*see)(void* context, cons
 enum {
   RQ_ROWS_APPLY = 1, /* repeats a row change: foreign keys are deferred, and have no actions */
   RQ_ROWS_WRITE,
+  RQ_ROWS_CLAIM, /* a write WHERE key IN (SELECT key ...), whose subquery omits the rows that are not available */
   RQ_ROWS_LOCK, /* a query reports the rows that it returns */
   RQ_ROWS_SKIP  /* the same, and it omits those that are not available */
 };
@@ -241,7 +243,7 @@ typedef struct rq_row_hooks {
   /* For each table: its alias, its root, and its rowid or else the columns of its primary key. */
   void (*returned)(void* context, sqlite3_value* keys, int count);
   int (*is_available)(void* context, sqlite3_value* keys, int count);
-  void (*unsupported)(void* context); /* the query's rows are not those of tables, so it fails to compile */
+  void (*unsupported)(void* context); /* the statement does not have the form of its mode, so it fails to compile */
   /* Private. */
   sqlite3_uint64 saved_flags;
   rq_preupdate saved_hook;

@@ -142,20 +142,55 @@ static void add_row_filter(Parse* parse, Select* select, int index) {
   select->pWhere = sqlite3ExprAnd(parse, select->pWhere, call);
 }
 
+static int refuse_row_locks(Parse* parse) {
+  parse->db->row_hooks->unsupported(parse->db->row_hooks->context);
+  sqlite3ErrorMsg(parse, "the rows of this query cannot be locked");
+  return 1;
+}
+
 /* The result's columns are counted and named by now, so no client sees the additional ones. Returns whether the
 ** statement has an error. */
 static int add_row_keys(Parse* parse, Select* select) {
   const rq_row_hooks* const hooks = parse->db->row_hooks;
   if (hooks->mode < RQ_ROWS_LOCK || parse->db->init.busy || parse->db->nVdbeExec != 0) return 0;
-  if (!returns_table_rows(select)) {
-    hooks->unsupported(hooks->context);
-    sqlite3ErrorMsg(parse, "the rows of this query cannot be locked");
-    return 1;
-  }
+  if (!returns_table_rows(select)) return refuse_row_locks(parse);
   for (int i = 0; i < select->pSrc->nSrc; ++i) {
     select->pEList = append_row_key(parse, select->pEList, select->pSrc, i);
     if (hooks->mode == RQ_ROWS_SKIP) add_row_filter(parse, select, i);
   }
+  return parse->nErr != 0;
+}
+
+static int is_primary_key(const Expr* column, Table* table) {
+  if (column->op != TK_COLUMN || column->y.pTab != table) return 0;
+  if (column->iColumn < 0) return 1;
+  const Index* const key = sqlite3PrimaryKeyIndex(table);
+  const char* const collation = sqlite3ColumnColl(&table->aCol[column->iColumn]);
+  return key != 0 && key->nKeyCol == 1 && key->aiColumn[0] == column->iColumn &&
+         sqlite3_stricmp(key->azColl[0], collation != 0 ? collation : sqlite3StrBINARY) == 0;
+}
+
+/* The subquery of `key = (SELECT key ...)` or `key IN (SELECT key ...)` on one table, or null. */
+static Select* claiming_subquery(const Expr* where) {
+  if (where == 0 || (where->op != TK_EQ && where->op != TK_IN) || where->pLeft->op != TK_COLUMN) return 0;
+  const Expr* const subquery = where->op == TK_IN ? where : where->pRight;
+  if (where->op == TK_EQ && subquery->op != TK_SELECT) return 0;
+  if (!ExprUseXSelect(subquery) || ExprHasProperty(subquery, EP_VarSelect)) return 0;
+  Select* const select = subquery->x.pSelect;
+  if (select->pSrc->nSrc != 1 || !returns_table_rows(select)) return 0;
+  Table* const table = select->pSrc->a[0].pSTab;
+  const Expr* const key = select->pEList->a[0].pExpr;
+  return is_primary_key(key, table) && is_primary_key(where->pLeft, table) && key->iColumn == where->pLeft->iColumn
+             ? select
+             : 0;
+}
+
+/* Such a statement changes exactly the rows of its subquery, and so locks them. Returns whether it has an error. */
+static int filter_claim(Parse* parse, const Expr* where) {
+  if (parse->db->row_hooks->mode != RQ_ROWS_CLAIM || !sqlite3IsToplevel(parse)) return 0;
+  Select* const select = claiming_subquery(where);
+  if (select == 0) return refuse_row_locks(parse);
+  add_row_filter(parse, select, 0);
   return parse->nErr != 0;
 }
 

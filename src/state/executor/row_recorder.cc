@@ -65,12 +65,13 @@ RowRecorder::RowRecorder(Writer& writer, const RowSchema& schema, RowidCounters&
     : writer_(writer), schema_(schema), rowids_(rowids), options_(std::move(options)), recording_(recording),
       hooks_(writer.connection(), hooks()) {}
 
+bool RowRecorder::skips_locked() const { return options_.locking->wait() == pb::Statement::Locking::SKIP_LOCKED; }
+
 rq_row_hooks RowRecorder::hooks() {
-  const pb::Statement::Locking* const locking = options_.locking;
-  const bool skips = locking != nullptr && locking->wait() == pb::Statement::Locking::SKIP_LOCKED;
-  return {.mode = locking == nullptr ? RQ_ROWS_WRITE
-                  : skips            ? RQ_ROWS_SKIP
-                                     : RQ_ROWS_LOCK,
+  return {.mode = options_.locking == nullptr ? RQ_ROWS_WRITE
+                  : options_.claim != 0       ? RQ_ROWS_CLAIM
+                  : skips_locked()            ? RQ_ROWS_SKIP
+                                              : RQ_ROWS_LOCK,
           .context = this,
           .rowid = call<&RowRecorder::rowid>,
           .changing = call<&RowRecorder::changing>,
@@ -132,12 +133,14 @@ void RowRecorder::changing(sqlite3* db, int operation, const char* /*schema*/, c
   RowLock::Modes modes = RowLock::kChange | RowLock::kNoKeyUpdate;
   for (std::size_t i = 0; i < table.columns.size(); ++i)
     if (table.columns[i].is_unique && difference.may_change(i)) modes |= RowLock::kUpdate;
-  const auto lock = [&](const Row& row) {
-    add_lock({row_hash(table, [&](std::size_t i) { return row[table.key[i]]; }), modes});
+  const auto hash_of = [&](const Row& row) {
+    return row_hash(table, [&](std::size_t i) { return row[table.key[i]]; });
   };
-  if (!after.empty()) lock(after);
+  if (operation == options_.claim && sqlite3_preupdate_depth(db) == 0)  // not by REPLACE or a foreign key
+    add_selected({hash_of(before), RowLock::kUpdate});
+  if (!after.empty()) add_lock({hash_of(after), modes});
   if (!before.empty() && difference.may_change_any(table.key)) {
-    lock(before);
+    add_lock({hash_of(before), modes});
     // An open transaction can have a deferred reference to this row, which must not find another.
     if (table.has_rowid && !table.children.empty()) rowids_.never_issue(table.id, old_rowid);
   }
@@ -220,20 +223,24 @@ void RowRecorder::returned(sqlite3_value* keys, int count) {
   const std::vector<RowLock> locks = selected_rows(keys, count);
   // A mistake in the list after OF must not leave rows unlocked.
   if (std::ssize(locks) < options_.locking->tables_size()) return unsupported();
-  for (const RowLock& lock : locks) {
-    add_lock(lock);
-    if (options_.locking->wait() == pb::Statement::Locking::SKIP_LOCKED)
-      recording_.choices.push_back({.value = static_cast<std::int64_t>(lock.key)});
-  }
+  for (const RowLock& lock : locks) add_selected(lock);
+}
+
+void RowRecorder::add_selected(RowLock lock) {
+  add_lock(lock);
+  if (skips_locked()) recording_.choices.push_back({.value = static_cast<std::int64_t>(lock.key)});
 }
 
 int RowRecorder::is_available(sqlite3_value* keys, int count) {
+  if (!skips_locked()) return 1;
   const auto may_claim = [this](const RowLock& lock) {
     const auto key = static_cast<std::int64_t>(lock.key);
     if (options_.earlier && std::ranges::count(*options_.earlier, key, &RowChoice::value) == 0) return false;
     return options_.is_available(lock);
   };
-  return std::ranges::all_of(selected_rows(keys, count), may_claim) ? 1 : 0;
+  const std::vector<RowLock> locks = selected_rows(keys, count);
+  if (options_.claim != 0 && locks.empty()) unsupported();  // a mistake after OF
+  return std::ranges::all_of(locks, may_claim) ? 1 : 0;
 }
 
 }  // namespace rq::executor

@@ -48,7 +48,8 @@ struct Recording {
 class RowRecorder {
  public:
   struct Options {
-    const pb::Statement::Locking* locking = nullptr;  // of a query; null: the statements write
+    const pb::Statement::Locking* locking = nullptr;  // null: the statements only write
+    int claim = 0;  // SQLITE_UPDATE or SQLITE_DELETE, if that clause is in the subquery of one (RQ_ROWS_CLAIM)
     bool is_upsert = false;
     std::optional<std::span<const RowChoice>> earlier;  // the choices of an earlier run
     std::function<bool(const RowLock&)> is_available;   // for SKIP LOCKED
@@ -79,6 +80,8 @@ class RowRecorder {
   std::vector<RowLock> selected_rows(sqlite3_value* keys, int count);
   void add_checks(const RowSchema::Table& table, const Row& before, const Row& after);
   void add_lock(RowLock lock);
+  void add_selected(RowLock lock);
+  [[nodiscard]] bool skips_locked() const;
   void charge(std::size_t bytes);
   void stop(Recording::Status why);
 

@@ -8,6 +8,7 @@
 #include <sqlite3.h>
 
 #include <algorithm>
+#include <unordered_set>
 #include <utility>
 
 #include "base/assert.h"
@@ -48,6 +49,8 @@ RowTransaction::Kind RowTransaction::kind_of(const pb::Statement& statement) {
     return Kind::Unsupported;
   if (facts.verb == sql::Verb::Commit) return Kind::Commit;
   if (facts.verb == sql::Verb::Rollback) return Kind::RollbackTo;
+  if (statement.has_locking() && facts.verb == sql::Verb::Update) return Kind::ClaimingUpdate;
+  if (statement.has_locking() && facts.verb == sql::Verb::Delete) return Kind::ClaimingDelete;
   if (facts.verb == sql::Verb::Select || facts.verb == sql::Verb::Update) return Kind::Other;
   for (sql::TokenCursor tokens(facts.text); !tokens.at_end(); tokens.advance())
     if (tokens.take("do") && tokens.take("update")) return Kind::Upsert;
@@ -63,6 +66,10 @@ void RowTransaction::begin_statement(const pb::Request& statement, Choices repla
 }
 
 bool RowTransaction::skips_locked() const { return text().locking().wait() == Locking::SKIP_LOCKED; }
+
+int RowTransaction::claim() const {
+  return kind_ == Kind::ClaimingUpdate ? SQLITE_UPDATE : kind_ == Kind::ClaimingDelete ? SQLITE_DELETE : 0;
+}
 
 // ---- waiting
 
@@ -132,7 +139,7 @@ void RowTransaction::compiled(sql::TableUse use) {
   const bool writes = !use.written.empty();
   const bool is_supported = machine_.is_setting()
                                 ? machine_.is_initial_setting()
-                                : schema_ && !use.written.is_all() && !(writes && text().has_locking());
+                                : schema_ && !use.written.is_all() && !(writes && text().has_locking() && claim() == 0);
   if (!is_supported || kind_ == Kind::Unsupported) return void(repeat(Need::Exclusive));
   if (restored_bytes_ > limits_.restored && !machine_.is_control()) return void(repeat(Need::ExclusiveIfPossible));
   if (kind_ == Kind::Commit && !log_.deferred_checks().empty()) use.used = machine_.used().used;
@@ -145,6 +152,7 @@ void RowTransaction::begin_run(View& view) {
   if (!machine_.is_writing() && !text().has_locking()) return;
   executor::RowRecorder::Options options{
       .locking = text().has_locking() ? &text().locking() : nullptr,
+      .claim = claim(),
       .is_upsert = kind_ == Kind::Upsert,
       .earlier = choices_,
       .is_available = [this](const RowLock& lock) { return shared_.table().is_available(owner_, lock); },
@@ -179,8 +187,21 @@ bool RowTransaction::end_run(View& view, std::optional<View::Went> went) {
   if (attempt == Attempt::Granted) return accept(view, *went), true;
   if (attempt == Attempt::Blocked && text().locking().wait() == Locking::NOWAIT)
     return reject(SQLITE_BUSY, "database is locked: another transaction holds a row of this query (NOWAIT)");
-  if (!waits) wanted_ = {kSharedDatabase};
+  if (skips_locked()) want_no_skipped_rows();
+  if (text().locking().wait() == Locking::NOWAIT) wanted_ = {kSharedDatabase};
   return repeat(Need::Rows);
+}
+
+// If another transaction has one of its rows by now, the next run chooses others. Otherwise, a claim needs a further
+// lock, such as that of a unique key, and waits for it.
+void RowTransaction::want_no_skipped_rows() {
+  std::unordered_set<std::uint64_t> chosen;
+  for (const executor::RowChoice& row : recording_.choices) chosen.insert(static_cast<std::uint64_t>(row.value));
+  const auto is_taken = [this](std::uint64_t key) {
+    return !shared_.table().is_available(owner_, {key, RowLock::kUpdate});
+  };
+  if (std::ranges::any_of(chosen, is_taken)) wanted_ = {kSharedDatabase};
+  std::erase_if(wanted_, [&chosen](const RowLock& lock) { return chosen.contains(lock.key); });
 }
 
 // A child that has caused a failure is locked, because another transaction may be deleting it.

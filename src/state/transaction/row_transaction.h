@@ -46,8 +46,9 @@ class RowTransaction {
   // OpeningView and Moving, with a view that has just begun. `mark` and `term` were taken before its snapshot.
   Result<> restore(View& view, const Gate::Mark& mark, Term term, const View::Limits& limits);
 
-  // The next four only while Machine::locks_rows().
+  // The next five only while Machine::locks_rows().
   void compiled(sql::TableUse use);             // Compiling, instead of Machine::compiled()
+  bool reject(int code, std::string why);       // instead of Machine::reject() within a statement; returns false
   void begin_run(View& view);                   // Executing
   void stop_recording() { recorder_.reset(); }  // immediately after the view has run the statement
   // `went`: nullopt if the run was abandoned. True: the run counts, and the owner calls Machine::executed().
@@ -64,15 +65,16 @@ class RowTransaction {
 
  private:
   enum class Need : std::uint8_t { Rows, ExclusiveIfPossible, Exclusive };
-  enum class Kind : std::uint8_t { Other, Upsert, RollbackTo, Commit, Unsupported };
+  enum class Kind : std::uint8_t { Other, Upsert, ClaimingUpdate, ClaimingDelete, RollbackTo, Commit, Unsupported };
 
   static Kind kind_of(const pb::Statement& statement);
   [[nodiscard]] const pb::Statement& text() const { return statement_.statements(0); }
   [[nodiscard]] bool has_row_locks() const { return held_ > 1; }
   [[nodiscard]] bool skips_locked() const;
+  [[nodiscard]] int claim() const;  // as in executor::RowRecorder::Options
+  void want_no_skipped_rows();
   void woken(const LockTable::Wakeup& wakeup);
   bool repeat(Need need);
-  bool reject(int code, std::string why);
   Result<bool> add_locks_of_foreign_keys(View& view, View::Went went);
   void accept(View& view, View::Went went);
 
