@@ -49,6 +49,8 @@ State Machine::request_ended() {
 
 State Machine::statement(Statement kind) {
   RQ_ASSERT(state_ == State::Dispatching);
+  // A new view could have to wait for the very holder that the client is giving up on.
+  if (kind == Statement::Rollback && rows_ != Rows::Unused && !has_snapshot()) return enter(State::Ended);
   statement_ = kind;
   return lock_ == Lock::Yielded && kind != Statement::Rollback ? enter(State::Locking) : prepare();
 }

@@ -69,7 +69,7 @@ class Machine {
 
   State request(std::size_t statements_so_far);
   State request_ended();
-  State statement(Statement kind);
+  State statement(Statement kind);  // Ended: it is a rollback that has nothing to execute
   State make_concurrent();
   State locked();
   State refused(const Error& why);  // it did not get the lock, or this node accepts no writes

@@ -301,7 +301,7 @@ bool OpenTransaction::dispatch() {
       return ++at_, true;
     }
   }
-  if (row_locks_ && !machine_.has_snapshot() && is_rollback(text)) {  // it must not wait for a new view
+  if (machine_.statement(kind_of(text)) == State::Ended) {
     results().nothing({});
     ++at_;
     ++ground_.counts.rolled_back;
@@ -315,7 +315,6 @@ bool OpenTransaction::dispatch() {
   if (request.has_author()) *statement_.mutable_author() = request.author();
   if (request.has_readable()) *statement_.mutable_readable() = request.readable();
   *statement_.add_statements() = text;
-  machine_.statement(kind_of(text));
   if (machine_.locks_rows()) {
     const std::string& choices = request.session().row_choices();
     row_locks_->begin_statement(statement_, choices.empty() ? std::nullopt : find_choices(choices, new_context().seed));
@@ -325,6 +324,14 @@ bool OpenTransaction::dispatch() {
 
 void OpenTransaction::next_statement(bool failed) {
   at_ = failed && call_->request.transaction() ? call_->request.statements_size() : at_ + 1;
+}
+
+bool OpenTransaction::reject(int code, std::string_view text) {
+  if (machine_.locks_rows() && machine_.is_in_statement())
+    row_locks_->reject(code, std::string(text));
+  else
+    machine_.reject(code, std::string(text));
+  return true;
 }
 
 bool OpenTransaction::report_rejection() {

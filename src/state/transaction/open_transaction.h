@@ -88,7 +88,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   void wake();
   bool leave_network_thread();
   bool abort(Error why) { return machine_.abort(std::move(why)), true; }
-  bool reject(int code, std::string_view text) { return machine_.reject(code, std::string(text)), true; }
+  bool reject(int code, std::string_view text);
   bool is_aborted() const { return life_.load(std::memory_order_acquire) == Life::Aborted; }
 
   // One for each state.

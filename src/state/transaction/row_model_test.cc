@@ -108,7 +108,6 @@ class Client {
   void dispatch() {
     using Kind = Machine::Statement;
     if (!request_) return set_working(false), wake(machine_.request_ended());
-    if (rows_ && !machine_.has_snapshot() && step_.role == Role::Rollback) return end_without_commit();
     wake(machine_.statement(step_.role == Role::Setting    ? Kind::Setting
                             : step_.role == Role::Rollback ? Kind::Rollback
                             : step_.role > Role::Setting   ? Kind::Control
