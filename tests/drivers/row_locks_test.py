@@ -225,5 +225,42 @@ def test_a_replay_keeps_its_ids_and_claimed_rows_or_fails():
         assert outcome(db["x"], "SELECT * FROM t") == [(1, 1), (2, 1), (4, 7), (5, 5), *rows]
 
 
+def test_a_value_that_does_not_fit_in_memory_is_not_truncated():
+    with Database(1, ["-memory-limit=128MiB"]) as db, db.case(SCHEMA):
+        db.play("a: UPDATE t SET v = zeroblob(70000000) WHERE id = 1 | a: COMMIT")
+        db.play("x: SELECT length(v) FROM t -> 70000000 1 1")
+
+
+def test_a_write_that_depends_on_the_previous_one_has_no_trial_run():
+    views = {'"last_insert_rowid"()': "1", "(SELECT * FROM latest)": "last_insert_rowid()"}
+    with Database(1) as db:
+        for row, view in views.items():
+            with db.case(f"{SCHEMA}; CREATE VIEW latest AS SELECT {view}"):
+                db.node.execute("REPLACE INTO t VALUES(3, 0)")
+                db.play("a: SELECT v FROM t WHERE id = 3 FOR UPDATE")
+                db.waiting["x"] = in_background(db.node.execute, f"UPDATE t SET v = 5 WHERE id = {row}")
+                db.play("x: resumes -> waits | a: COMMIT")
+                finished(db.waiting.pop("x"), "the write")
+
+
+def test_a_serial_schema_is_a_finding_on_every_node():
+    def findings():
+        return [one["message"] for one in db.followers()[0].json("GET", "/findings")["findings"] if one["code"] == "row_locks_unused"]
+
+    with Database(2) as db, db.case(SCHEMA):
+        db.play(f"x: CREATE TRIGGER audit AFTER DELETE ON t BEGIN SELECT 1; END | a: {ONE} | a: COMMIT")
+        assert 'the trigger "audit"' in wait_for(findings, "the finding")[0]
+        db.play("x: DROP TRIGGER audit")
+        wait_for(lambda: not findings(), "the finding to end")
+
+
+def test_a_transaction_that_outlasts_a_planned_stop_keeps_its_ids():
+    with Database(3, ["-tx-drain-timeout=10ms"]) as db, db.case(SCHEMA):
+        db.play(f"a: {ONE} | a: COMMIT | a: {NEW} -> 4")
+        db.node.stop()
+        db.node = db.leader()
+        db.play(f"b: {NEW} -> 1004 | b: COMMIT | a: COMMIT | x: CREATE TABLE u(k) | b: {NEW} -> 1005")
+
+
 if __name__ == "__main__":
     run_tests("row_locks", globals())

@@ -221,13 +221,15 @@ void Node::membership_changed(const replica::MembershipRecord& record, const raf
   if (observer_) observer_();
 }
 
-// Only a leadership transfer skips the pre-vote, and it leaves no transaction to replay.
+// Only a leadership transfer skips the pre-vote. It leaves only long transactions to replay, which nobody waits for.
 void Node::note_election(raft::Role role) {
   store::Store* const store = store_if_open();
-  if (std::exchange(role_, role) != raft::Role::PreCandidate || role != raft::Role::Candidate || store == nullptr)
-    return;
+  const raft::Role before = std::exchange(role_, role);
+  if (role != raft::Role::Candidate || store == nullptr) return;
   const std::optional<SteadyTime> contact = store->replica().leader_contact();
   if (!contact) return;
+  store->expect_replayed_rowids();
+  if (before != raft::Role::PreCandidate) return;
   const auto silence = std::chrono::ceil<std::chrono::milliseconds>(clock_.now() - *contact);
   store->expect_replay(silence < kTransferTime ? kReplayAfterExit
                                                : std::max(kReplayAfterExit, kReplayAfterContact - silence));

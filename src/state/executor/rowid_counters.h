@@ -37,7 +37,8 @@ class RowidCounters {
   // While no transaction has changes.
   void reset() {
     const std::lock_guard lock(mutex_);
-    counters_.clear();
+    if (clock_.now() >= skips_until_) counters_.clear();
+    for (auto& [table, counter] : counters_) counter.last = INT64_MIN;  // each table gets only one gap
   }
 
   // After an election: leaves a gap for the rowids that late replays will bring.

@@ -823,9 +823,13 @@ void Store::wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse
 
 // The time that it was held back at the gate doesn't count as time in the queue.
 void Store::hand_over(const std::shared_ptr<SqlJob>& job, std::chrono::nanoseconds held_back) {
-  const Term term = job->claim_ ? job->claim_ : job->options.term;
-  std::optional<replica::Proposal> proposal = admit(
-      job->request, {.waiter = job, .facts = job->facts_, .begun = job->begun + held_back, .term = term});
+  hand_over(job, job->request, job->begun + held_back, {});
+}
+
+// `term`: if set, the request is valid only in that one, besides the job's own.
+void Store::hand_over(const std::shared_ptr<SqlJob>& job, const pb::Request& request, SteadyTime begun, Term term) {
+  if (const Term own = job->claim_ ? job->claim_ : job->options.term) term = term ? std::min(term, own) : own;
+  auto proposal = admit(request, {.waiter = job, .facts = job->facts_, .begun = begun, .term = term});
   if (proposal) admission_.add(*std::move(proposal));
 }
 

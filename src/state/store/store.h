@@ -205,6 +205,7 @@ class Store {
   // Before this node replaces a leader that has failed. If drivers have recently committed transactions, the one that
   // held the write lock gets this time to take it again before anything else is written.
   void expect_replay(std::chrono::nanoseconds time);
+  void expect_replayed_rowids();  // before it replaces any leader (executor::RowidCounters::expect_replays())
   // Only for `database` and hosting::Database, which connect the Raft member to its group; tools/tidy.py checks this.
   replica::Replica& replica() { return *replica_; }
   const replica::Replica& replica() const { return *replica_; }
@@ -342,6 +343,7 @@ class Store {
                             const transaction::Gate::Mark& compiled);
   bool sets_row_locks_too_early(const pb::Request& request) const;
   void hand_over(const std::shared_ptr<SqlJob>& job, std::chrono::nanoseconds held_back);
+  void hand_over(const std::shared_ptr<SqlJob>& job, const pb::Request& request, SteadyTime begun, Term term);
   void decide_timeout_then_write(const std::shared_ptr<SqlJob>& job);
   void try_load_then_write(const std::shared_ptr<SqlJob>& job);
   void read(const std::shared_ptr<SqlJob>& job);

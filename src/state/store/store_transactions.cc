@@ -13,8 +13,12 @@ namespace rq::store {
 void Store::expect_replay(std::chrono::nanoseconds time) {
   constexpr auto kRecently = std::chrono::seconds(10);
   if (clock_.now() >= executor_->replayable_unit_at() + kRecently) return;
-  gate_.reserve(time);
-  row_locks_->rowids().expect_replays();
+  // With the write lock, the one replay keeps other writes away by itself.
+  gate_.reserve(time, std::chrono::seconds(has_row_locks() ? 3 : 0));
+}
+
+void Store::expect_replayed_rowids() {
+  if (clock_.now() < executor_->replayable_unit_at() + std::chrono::minutes(1)) row_locks_->rowids().expect_replays();
 }
 
 bool Store::has_row_locks() const { return executor::row_locks(settings()); }
@@ -41,9 +45,7 @@ void Store::write_with_row_locks(const std::shared_ptr<SqlJob>& job, const sql::
   const auto propose = [this, job](const pb::Request& request, Term term, transaction::Gate::Pass pass) {
     list(*job, sql::Statements::Waits::Log, true);
     job->pass_ = std::move(pass);
-    if (const Term own = job->claim_ ? job->claim_ : job->options.term) term = std::min(term, own);
-    auto proposal = admit(request, {.waiter = job, .facts = job->facts_, .begun = clock_.now(), .term = term});
-    if (proposal) admission_.add(*std::move(proposal));
+    hand_over(job, request, clock_.now(), term);
   };
   std::make_shared<TrialWrite>(gate_, *row_locks_, job->request, uses, TrialWrite::Host{with_view, propose, give_up})
       ->start();

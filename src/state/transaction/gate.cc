@@ -87,6 +87,7 @@ struct Gate::State {
   std::optional<SteadyTime> paused_at;
   std::set<std::pair<SteadyTime, std::uint64_t>> expiries;  // Party::until of those in the queue
   std::optional<SteadyTime> reserved_until;
+  SteadyTime reservation_limit;
   std::deque<std::uint64_t> queue;
   std::deque<HeldBack> held_back;
 
@@ -475,7 +476,7 @@ void Gate::end_all(const Error& why) {
   });
 }
 
-void Gate::reserve(std::chrono::nanoseconds time) {
+void Gate::reserve(std::chrono::nanoseconds time, std::chrono::nanoseconds extension_max) {
   with_state([&](State& state, Calls&) {
     if (state.holder != 0 || !state.sharers.empty()) return;
     counted_.fetch_or(kTaken);
@@ -483,6 +484,14 @@ void Gate::reserve(std::chrono::nanoseconds time) {
     state.parties[state.holder] = {.at = Party::At::Has, .held = sql::TableUse::everything()};
     state.held_since = state.idle_time();
     state.reserved_until = state.clock.now() + time;
+    state.reservation_limit = *state.reserved_until + extension_max;
+  });
+}
+
+void Gate::extend_reservation() {
+  with_state([](State& state, Calls&) {
+    if (!state.reserved_until) return;
+    state.reserved_until = std::clamp(state.clock.now() + kReplayPause, *state.reserved_until, state.reservation_limit);
   });
 }
 
@@ -602,8 +611,11 @@ void Gate::Turn::hold(const sql::TableUse& uses, const std::optional<Mark>& view
     }
     RQ_ASSERT(!party.hold);
     party.held.add(uses);
-    party.hold = {.view = view, .told = std::move(told), .in_the_way = state.count_in_the_way(party.held.used)};
-    if (party.shares != Sharer::No) party.hold->tables = uses.used;
+    party.hold = {.view = view, .told = std::move(told)};
+    if (party.shares == Sharer::No)
+      party.hold->in_the_way = state.count_in_the_way(party.held.used);
+    else
+      party.hold->tables = uses.used;
   });
 }
 

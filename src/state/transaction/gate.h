@@ -130,7 +130,10 @@ class Gate {
   void end_all(const Error& why);
   // Keeps the turn and all tables for the first Turn::take_reserved(), for this time at most. Does nothing if somebody
   // has the turn. Sharers do not end it, and meanwhile only their replays get tables.
-  void reserve(std::chrono::nanoseconds time);
+  void reserve(std::chrono::nanoseconds time, std::chrono::nanoseconds extension_max = {});
+  // A replay has made progress: a reservation lasts for at least kReplayPause from now, within its `extension_max`.
+  void extend_reservation();
+  static constexpr std::chrono::milliseconds kReplayPause{250};
 
   // ---- time
   SteadyTime next_deadline() const;  // max: nothing waits for a time

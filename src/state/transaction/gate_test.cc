@@ -182,6 +182,18 @@ TEST_F(GateTest, AReservationEndsWithItsTimeOrTheLeadership) {
   EXPECT_TRUE(gate_.enter());
 }
 
+TEST_F(GateTest, ReplaysExtendAReservationUpToItsLimit) {
+  gate_.reserve(milliseconds(500), milliseconds(400));
+  write("a", writes("a"));
+  for (int replayed = 0; replayed < 4; ++replayed) {
+    pass_time(milliseconds(200));
+    gate_.extend_reservation();
+  }
+  EXPECT_EQ(order_, "");
+  pass_time(milliseconds(100));
+  EXPECT_EQ(order_, "a ");
+}
+
 TEST_F(GateTest, AViewIsPinnedOnlyWhenWhatWasUnderWayIsApplied) {
   auto counted = gate_.enter();
   Transaction transaction(gate_);

@@ -60,6 +60,7 @@ class Question final : public executor::SqlWaiter {
   Question(std::shared_ptr<TransactionCall> call, const Surroundings& around, std::optional<Error> why)
       : call_(std::move(call)), around_(around), why_(std::move(why)) {}
   void applied(command::Outcome&& outcome) override {
+    around_.gate.extend_reservation();  // a replay may follow
     const command::Fate fate = command::fate_of(outcome);
     const bool asked = call_->asks || is_commit(call_->request);
     if (fate != command::Fate::Done && why_) return refuse(*call_, *why_);
@@ -133,6 +134,7 @@ void Transactions::run(std::shared_ptr<TransactionCall> call) {
   if (!around_.replica.is_leader())
     return refuse(*call, {around_.replica.leader() ? Errc::NotLeader : Errc::LeaderNotFound, {}});
   const std::string key = call->ticket.key(call->user);
+  if (call->request.session().replay()) around_.gate.extend_reservation();
   if (call->asks) return ask(std::move(call), key);
   if (call->opens != TransactionCall::Opens::None) return open(call, key);
   std::shared_ptr<OpenTransaction> transaction;
@@ -181,6 +183,7 @@ void Transactions::ask(std::shared_ptr<TransactionCall> call, const std::string&
       remember(key, {});  // the request that opens it may still arrive
   }
   if (transaction) transaction->end(command::rolled_back(Cause::Disconnect, std::string(kAnswerLost)));
+  around_.gate.extend_reservation();
   const Index since = call->ticket.since;
   const SteadyTime begun = call->begun;
   around_.propose(executor::PrivateView::question(key, since), begun,
