@@ -245,7 +245,7 @@ def test_a_write_that_depends_on_the_previous_one_has_no_trial_run():
 
 def test_a_serial_schema_is_a_finding_on_every_node():
     def findings():
-        return [one["message"] for one in db.followers()[0].json("GET", "/findings")["findings"] if one["code"] == "row_locks_unused"]
+        return [one["cause"] for one in db.followers()[0].json("GET", "/findings")["findings"] if one["code"] == "row_locks_unused"]
 
     with Database(2) as db, db.case(SCHEMA):
         db.play(f"x: CREATE TRIGGER audit AFTER DELETE ON t BEGIN SELECT 1; END | a: {ONE} | a: COMMIT")
@@ -259,7 +259,8 @@ def test_a_transaction_that_outlasts_a_planned_stop_keeps_its_ids():
         db.play(f"a: {ONE} | a: COMMIT | a: {NEW} -> 4")
         db.node.stop()
         db.node = db.leader()
-        db.play(f"b: {NEW} -> 1004 | b: COMMIT | a: COMMIT | x: CREATE TABLE u(k) | b: {NEW} -> 1005")
+        db.play(f"""b: {NEW} | b: COMMIT | a: COMMIT | x: CREATE TABLE u(k) | b: {NEW}
+            b: SELECT max(id) - min(id) FROM t WHERE id > 1000 -> 1""")
 
 
 if __name__ == "__main__":

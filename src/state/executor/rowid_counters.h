@@ -22,9 +22,9 @@ class RowidCounters {
   std::int64_t next(std::uint64_t table, std::int64_t lowest) {
     const std::lock_guard lock(mutex_);
     Counter& counter = counters_[table];
-    if (std::max(lowest, counter.last) > INT64_MAX - (2 * kSkipped)) return lowest;
+    if (std::max(lowest, counter.last) > INT64_MAX - (2 * kSkipped * kGapSizes)) return lowest;
     const bool skips = !counter.has_issued && clock_.now() < skips_until_;
-    counter = {.last = std::max(lowest + (skips ? kSkipped : 0), counter.last + 1), .has_issued = true};
+    counter = {.last = std::max(lowest + (skips ? gap_ : 0), counter.last + 1), .has_issued = true};
     return counter.last;
   }
 
@@ -41,15 +41,17 @@ class RowidCounters {
     for (auto& [table, counter] : counters_) counter.last = INT64_MIN;  // each table gets only one gap
   }
 
-  // After an election: leaves a gap for the rowids that late replays will bring.
-  void expect_replays() {
+  // After an election: leaves a gap for the rowids that late replays will bring. Its size depends on the term,
+  // because those rowids can themselves follow the gap of the previous leader.
+  void expect_replays(std::uint64_t term) {
     const std::lock_guard lock(mutex_);
     counters_.clear();
+    gap_ = kSkipped * (1 + static_cast<std::int64_t>(term % kGapSizes));
     skips_until_ = clock_.now() + kReplayTime;
   }
 
  private:
-  static constexpr std::int64_t kSkipped = 1000;
+  static constexpr std::int64_t kSkipped = 1000, kGapSizes = 4;
   static constexpr std::chrono::minutes kReplayTime{1};
   struct Counter {
     std::int64_t last = INT64_MIN;
@@ -59,6 +61,7 @@ class RowidCounters {
   const Clock& clock_;
   std::mutex mutex_;  // guards the rest
   std::unordered_map<std::uint64_t, Counter> counters_;
+  std::int64_t gap_ = 0;
   SteadyTime skips_until_ = SteadyTime::min();
 };
 

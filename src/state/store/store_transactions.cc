@@ -18,7 +18,8 @@ void Store::expect_replay(std::chrono::nanoseconds time) {
 }
 
 void Store::expect_replayed_rowids() {
-  if (clock_.now() < executor_->replayable_unit_at() + std::chrono::minutes(1)) row_locks_->rowids().expect_replays();
+  if (clock_.now() < executor_->replayable_unit_at() + std::chrono::minutes(1))
+    row_locks_->rowids().expect_replays(replica_->term().value);
 }
 
 bool Store::has_row_locks() const { return executor::row_locks(settings()); }

@@ -152,7 +152,7 @@ struct Leader final : Gate::Log, Committer::Host {
     first_of_term = Index{done + log.size()};
     if (dice.one_in(3)) return;
     gate.reserve(std::chrono::milliseconds(100));
-    locks.rowids().expect_replays();
+    locks.rowids().expect_replays(term.value);
   }
 
   std::string new_key(Payments payments) {
