@@ -57,7 +57,6 @@ RaftChecks::Found RaftChecks::chain(Index index, std::uint64_t value, unsigned e
 
 RaftChecks::Found RaftChecks::state(Index index, std::uint64_t hash) {
   const auto [place, fresh] = states_.emplace(index.value, hash);
-  states_compared_ += fresh ? 0 : 1;
   if (fresh || place->second == hash) return std::nullopt;
   return "databases differ at index " + std::to_string(index.value);
 }

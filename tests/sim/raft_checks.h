@@ -31,7 +31,6 @@ class RaftChecks {
   Found state(Index index, std::uint64_t hash);
   Index last_committed() const { return committed_.empty() ? Index{1} : Index{committed_.rbegin()->first}; }
   std::size_t terms_led() const { return leaders_.size(); }
-  std::size_t states_compared() const { return states_compared_; }
 
  private:
   struct Name {
@@ -45,7 +44,6 @@ class RaftChecks {
   std::map<std::uint64_t, Name> committed_;
   std::map<std::uint64_t, std::uint64_t> results_, states_;
   std::map<std::pair<std::uint64_t, unsigned>, std::uint64_t> chains_;
-  std::size_t states_compared_ = 0;
 };
 
 std::uint64_t hash_of(std::string_view bytes, std::uint64_t seed = 14695981039346656037u);
