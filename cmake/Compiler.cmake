@@ -1,20 +1,22 @@
 # The options of GCC and clang: warnings, and how much each kind of code is optimized (docs/building.md).
-set(RQ_WARNINGS -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wnon-virtual-dtor
+include(CheckLinkerFlag)
+set(RQ_WARNINGS -Wformat-security -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wnon-virtual-dtor
     -Woverloaded-virtual -Wno-missing-field-initializers)
 
-# RQ_COLD_OPTIONS are for code that no SQL request runs. They take a fifth less time than -O2.
+# RQ_COLD_OPTIONS are for code that no SQL request runs. They compile faster than -O2, and to less code.
 # RQ_SEARCH_OPTIONS are for unit tests that compute much. GCC has none: they would not match its precompiled headers.
 if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)
   set(RQ_COMPILER clang-${CMAKE_CXX_COMPILER_VERSION})
   # GCC's -Wconversion does not include the first either. The second is reported inside std::stable_sort.
   list(APPEND RQ_WARNINGS -Wno-sign-conversion -Wno-deprecated-declarations)
   # It would reject the precompiled headers because they lack the macro __OPTIMIZE_SIZE__.
-  set(RQ_COLD_OPTIONS -Os "SHELL:-Xclang -fno-validate-pch")
-  set(RQ_SEARCH_OPTIONS ${RQ_COLD_OPTIONS})
-  include(CheckLinkerFlag)
+  set(RQ_COLD_OPTIONS -Oz "SHELL:-Xclang -fno-validate-pch")
+  set(RQ_SEARCH_OPTIONS -Os "SHELL:-Xclang -fno-validate-pch")
   check_linker_flag(CXX -fuse-ld=lld RQ_HAS_LLD)
   if(RQ_HAS_LLD)
     add_link_options($<$<LINK_LANGUAGE:CXX>:-fuse-ld=lld>)
+    # Folds identical functions whose addresses are not significant.
+    add_link_options($<$<AND:$<CONFIG:Release>,$<LINK_LANGUAGE:CXX>>:LINKER:--icf=safe>)
   endif()
 else()
   set(RQ_COMPILER gcc-${CMAKE_CXX_COMPILER_VERSION})
@@ -27,6 +29,20 @@ else()
 endif()
 # In KiB. The default, 128 MiB, makes GCC collect garbage often.
 add_compile_options("$<$<OR:$<COMPILE_LANG_AND_ID:C,GNU>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:--param=ggc-min-heapsize=524288>")
+
+if(CMAKE_BUILD_TYPE STREQUAL Release)
+  # What Debian 12's dpkg-buildflags adds for hardening=+all. Its compilers make position-independent programs anyway.
+  add_compile_options(-fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
+  add_link_options(LINKER:-z,relro,-z,now)
+  # For the size of the programs.
+  add_compile_options($<$<COMPILE_LANGUAGE:CXX>:-ffunction-sections>)
+  include(CheckCSourceCompiles)
+  check_c_source_compiles("#include <elf.h>\nint main(void) { return DT_RELR; }" RQ_LOADS_RELR)  # glibc 2.36
+  check_linker_flag(CXX LINKER:--fatal-warnings,-z,pack-relative-relocs RQ_LINKS_RELR)
+  if(RQ_LOADS_RELR AND RQ_LINKS_RELR)
+    add_link_options(LINKER:-z,pack-relative-relocs)
+  endif()
+endif()
 
 # Optimizing a unit test takes longer than running it, except under a sanitizer.
 set(RQ_TEST_OPTIONS $<$<CONFIG:Release>:-O0>)

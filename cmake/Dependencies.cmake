@@ -29,8 +29,8 @@ rq_static_library(dep_re2 re2/re2.h libre2.a)
 file(STRINGS ${dep_re2_INCLUDE}/re2/re2.h uses_abseil REGEX "#include .absl/")
 if(uses_abseil)  # since Debian 13
   cmake_path(GET dep_re2_ARCHIVE PARENT_PATH directory)
-  file(GLOB abseil ${directory}/libabsl_*.a)
-  list(JOIN abseil , abseil)
+  file(GLOB abseil_archives ${directory}/libabsl_*.a)
+  list(JOIN abseil_archives , abseil)
   target_link_libraries(dep_re2 INTERFACE $<LINK_GROUP:RESCAN,${abseil}>)
 endif()
 target_link_libraries(dep_protobuf INTERFACE Threads::Threads)
@@ -69,7 +69,7 @@ set(RQ_RUST_ARCHIVE ${CMAKE_BINARY_DIR}/librq_rust.a)
 file(GLOB rust_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/*/*/*/src/*.rs ${CMAKE_SOURCE_DIR}/src/*/*/*/Cargo.toml)
 add_custom_command(
   OUTPUT ${RQ_RUST_ARCHIVE}
-  COMMAND env RQ_OPTIMIZE_ALL=${RQ_PROFILE} ${RQ_CARGO} library ${RQ_RUST_ARCHIVE} ${RQ_RUST_TARGET}
+  COMMAND ${RQ_CARGO} library ${RQ_RUST_ARCHIVE} ${RQ_RUST_TARGET}
   DEPENDS ${rust_sources} ${CMAKE_SOURCE_DIR}/Cargo.toml ${CMAKE_SOURCE_DIR}/Cargo.lock
   COMMENT "Building the Rust crates (cargo)"
   VERBATIM)
