@@ -1,106 +1,32 @@
-# rq_write_licenses(OUT): writes OUT.txt, and OUT.cc, a C++ source that defines rq::app::licenses(): the notices of all
-# that is linked into rqlited: ours, those of the crates, and those of Debian's packages as their copyright files say.
-set(RQ_LICENSES_OF_PACKAGES
-  libssl-dev libprotobuf-dev rapidjson-dev libxxhash-dev zlib1g-dev libzstd-dev libc-ares-dev
-  libexpected-dev libcrypt-dev libminizip-dev libnghttp2-dev libre2-dev libtomlplusplus-dev)
-
-# rq_crates(VARIABLE): the crates that are linked, as name-version.
-function(rq_crates variable)
-  execute_process(
-    COMMAND ${RQ_CARGO} tree --package rq_rust --edges normal,no-proc-macro --prefix none --format "{p}"
-    OUTPUT_VARIABLE lines ERROR_VARIABLE error RESULT_VARIABLE failed)
-  if(failed)
-    message(FATAL_ERROR "cargo tree failed: ${error}")
-  endif()
-  string(REGEX MATCHALL "[^\n]+" lines "${lines}")
-  set(crates "")
-  foreach(line ${lines})
-    if(line MATCHES "^([^ ]+) v([^ ]+)( \\(\\*\\))?$")     # ours have a path behind
-      list(APPEND crates ${CMAKE_MATCH_1}-${CMAKE_MATCH_2})
-    endif()
+# rq_write_licenses(TARGET DIRECTORY [ARCHIVE...]): makes licenses.txt, licenses.cc and sbom.cdx.json in DIRECTORY. They
+# list all third-party code of our programs (tools/third_party.py), and these further archives of the compiler.
+# It finds the libraries by their cache variables, whose names must end in _ARCHIVE.
+function(rq_write_licenses target directory)
+  get_cmake_property(variables CACHE_VARIABLES)
+  list(FILTER variables INCLUDE REGEX "^(dep|RQ)_.*_ARCHIVE$")
+  set(files ${abseil_archives})
+  foreach(variable ${variables})
+    list(APPEND files ${${variable}})
   endforeach()
-  list(REMOVE_DUPLICATES crates)
-  list(SORT crates)
-  set(${variable} ${crates} PARENT_SCOPE)
-endfunction()
-
-# Equal texts stand there once. No variable here may be called as one of a caller's that is given by name.
-function(rq_append_crates variable)
-  rq_crates(crates)
-  set(notices "")
-  foreach(crate ${crates})
-    set(folder ${RQ_CRATES}/${crate})
-    # Of several, the short one that needs its notice kept.
-    file(GLOB files ${folder}/LICENSE-MIT* ${folder}/license-mit*)
-    if(NOT files)
-      file(GLOB files ${folder}/LICENSE ${folder}/LICENSE[.-]* ${folder}/license* ${folder}/COPYING*)
-    endif()
-    if(files)
-      list(GET files 0 file)
-      file(SHA256 ${file} notice)
-      set(file_${notice} ${file})
-    else()
-      file(STRINGS ${folder}/Cargo.toml line REGEX "^license = ")
-      string(REGEX REPLACE "^license = \"(.*)\"$" "\\1" line "${line}")
-      string(SHA256 notice "${line}")
-      set(line_${notice} "${line}, as its Cargo.toml says.")
-    endif()
-    list(APPEND notices ${notice})
-    string(APPEND names_${notice} " ${crate}")
+  foreach(header boost/version.hpp rapidjson/rapidjson.h tl/expected.hpp toml++/toml.h)
+    unset(file)
+    find_file(file ${header} REQUIRED NO_CACHE)
+    list(APPEND files ${file})
   endforeach()
-  list(REMOVE_DUPLICATES notices)
-  foreach(notice ${notices})
-    if(DEFINED file_${notice})
-      file(READ ${file_${notice}} content)
-    else()
-      set(content "${line_${notice}}")
-    endif()
-    string(APPEND all "\n======== crate${names_${notice}}\n\n${content}\n")
+  foreach(archive libstdc++.a libgcc.a ${ARGN})
+    execute_process(COMMAND ${CMAKE_CXX_COMPILER} -print-file-name=${archive} OUTPUT_VARIABLE file
+                    OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+    list(APPEND files ${file})
   endforeach()
-  set(${variable} "${${variable}}${all}" PARENT_SCOPE)
-endfunction()
-
-function(rq_append_file variable title file)
-  file(READ ${file} content)
-  set(${variable} "${${variable}}\n======== ${title}\n\n${content}\n" PARENT_SCOPE)
-endfunction()
-
-function(rq_write_licenses out)
-  file(READ ${CMAKE_SOURCE_DIR}/LICENSE text)
-  set(text "rqlite++\n\n${text}\nIt contains the following.\n")
-  string(APPEND text "\n======== SQLite\n\nThe authors of SQLite have dedicated it to the public domain.\n")
-  rq_append_file(text "Boost (Asio, Beast and what they use)" ${CMAKE_SOURCE_DIR}/cmake/licenses/BSL-1.0.txt)
-  string(APPEND text "\n======== libstdc++, libgcc\n\nGPL version 3 with the GCC Runtime Library Exception 3.1, "
-         "which permits to convey the compiled program under terms of choice.\n")
-  foreach(package ${RQ_LICENSES_OF_PACKAGES})
-    set(file /usr/share/doc/${package}/copyright)
-    if(EXISTS ${file})
-      rq_append_file(text "${package} (Debian)" ${file})
-    endif()
-  endforeach()
-  rq_append_crates(text)
-  file(GLOB tables ${RQ_CRATES}/encoding_rs-*/LICENSE-WHATWG)
-  rq_append_file(text "the tables of encodings in crate encoding_rs" ${tables})
-  file(WRITE ${out}.txt "${text}")
-  rq_append_file(text "in the console: CodeMirror, uPlot and what they use"
-                 ${CMAKE_SOURCE_DIR}/src/admin/console/web/vendor/LICENSES.txt)
-  # In pieces: no compiler has to take a literal of 100 kB.
-  set(source "#include \"app/rqlited/licenses.h\"\n\nnamespace rq::app {\nstd::string_view licenses() {\n")
-  # An array, because GCC does not count more than 262,144 characters at compile time.
-  string(APPEND source "  static constexpr char text[] =\n")
-  string(LENGTH "${text}" length)
-  set(at 0)
-  while(at LESS length)
-    string(SUBSTRING "${text}" ${at} 8000 piece)
-    string(APPEND source "R\"~~~(${piece})~~~\"\n")
-    math(EXPR at "${at} + 8000")
-  endwhile()
-  string(APPEND source ";\n  return {text, sizeof text - 1};\n}\n}  // namespace rq::app\n")
-  set(old "")
-  if(EXISTS ${out}.cc)
-    file(READ ${out}.cc old)
-  endif()
-  if(NOT "${old}" STREQUAL "${source}")
-    file(WRITE ${out}.cc "${source}")
-  endif()
+  # The files of an upgraded package can be older than our last build.
+  file(GLOB installed /var/lib/dpkg/status)
+  file(MAKE_DIRECTORY ${directory})
+  add_custom_command(OUTPUT ${directory}/licenses.cc ${directory}/licenses.txt ${directory}/sbom.cdx.json
+    COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/third_party.py --version=${RQ_PACKAGE_VERSION}
+            --rust-target=${RQ_RUST_TARGET} --crates=${RQ_CRATES} --sqlite=${sqlite_dir} --output=${directory} ${files}
+    # After the crates, because cargo runs one command at a time.
+    DEPENDS ${CMAKE_SOURCE_DIR}/tools/third_party.py ${CMAKE_SOURCE_DIR}/LICENSE ${RQ_RUST_ARCHIVE} ${installed}
+            ${CMAKE_SOURCE_DIR}/src/admin/console/web/vendor/LICENSES.txt
+    COMMENT "Listing the third-party code" VERBATIM)
+  add_custom_target(${target} DEPENDS ${directory}/sbom.cdx.json)
 endfunction()

@@ -21,6 +21,7 @@ install(FILES ${CMAKE_SOURCE_DIR}/README.md ${CMAKE_SOURCE_DIR}/CHANGELOG.md DES
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs DESTINATION ${doc_dir})
 # Ours, and of all that is linked in.
 install(FILES ${CMAKE_BINARY_DIR}/generated/licenses.txt DESTINATION ${doc_dir} RENAME copyright)
+install(FILES ${CMAKE_BINARY_DIR}/generated/sbom.cdx.json DESTINATION ${doc_dir})
 foreach(example compose nginx three-nodes kubernetes monitoring clients retry)
   file(GLOB files CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/examples/${example}/*)
   set(scripts ${files})
@@ -39,22 +40,27 @@ foreach(program rqlited rqlite rqbench)            # bash and fish look for a fi
 endforeach()
 install(FILES completions/_rqlite DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/vendor-completions)
 
-set(package_version ${PROJECT_VERSION}+release${RQ_RELEASE})
-
 # The tarball has the same files, but its binaries are linked statically, from the same objects.
-string(TOLOWER rqlite-${package_version}-${CMAKE_SYSTEM_NAME}-${CMAKE_SYSTEM_PROCESSOR} tarball)
+string(TOLOWER rqlite-${RQ_PACKAGE_VERSION}-${CMAKE_SYSTEM_NAME}-${CMAKE_SYSTEM_PROCESSOR} tarball)
 foreach(program rqlited rqlite rqbench)
   add_executable(${program}_static EXCLUDE_FROM_ALL $<TARGET_OBJECTS:${program}>)
   get_target_property(libraries ${program} LINK_LIBRARIES)
+  list(REMOVE_ITEM libraries -static-libstdc++)  # after it, clang would look for a shared libc
   target_link_libraries(${program}_static PRIVATE ${libraries})
-  target_link_options(${program}_static PRIVATE -static $<TARGET_PROPERTY:${program},LINK_OPTIONS>)
+  target_link_options(${program}_static PRIVATE -static-pie $<TARGET_PROPERTY:${program},LINK_OPTIONS>)
   set_target_properties(${program}_static PROPERTIES OUTPUT_NAME ${program} LINKER_LANGUAGE CXX
     RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/static)
+  # So that each program has the versions that its SBOM names.
+  set_property(TARGET ${program} APPEND PROPERTY LINK_DEPENDS ${CMAKE_BINARY_DIR}/generated/sbom.cdx.json)
+  set_property(TARGET ${program}_static APPEND PROPERTY LINK_DEPENDS ${CMAKE_CURRENT_BINARY_DIR}/static/sbom.cdx.json)
 endforeach()
+rq_write_licenses(third_party_static ${CMAKE_CURRENT_BINARY_DIR}/static libc.a)
 file(GENERATE OUTPUT tarball.sh CONTENT "rm -rf ${tarball}
 '${CMAKE_COMMAND}' --install .. --prefix ${tarball} > /dev/null
 cp static/rqlited static/rqlite static/rqbench ${tarball}/${CMAKE_INSTALL_BINDIR}
 cp /usr/share/doc/libc6-dev/copyright ${tarball}/${doc_dir}/copyright.glibc
+cp static/licenses.txt ${tarball}/${doc_dir}/copyright
+cp static/sbom.cdx.json ${tarball}/${doc_dir}
 mkdir -p ../package
 rm -f ../package/rqlite-*-${CMAKE_SYSTEM_PROCESSOR}.tar.gz
 tar --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --sort=name -czf ../package/${tarball}.tar.gz ${tarball}
@@ -65,7 +71,7 @@ add_dependencies(tarball rqlited rqlite rqbench rqlited_static rqlite_static rqb
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME rqlite)
-set(CPACK_PACKAGE_VERSION ${package_version})
+set(CPACK_PACKAGE_VERSION ${RQ_PACKAGE_VERSION})
 set(CPACK_PACKAGE_CONTACT "rqlite++ maintainers <maintainers@rqlite.invalid>")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "SQLite as a distributed database")
 set(CPACK_PACKAGE_DESCRIPTION

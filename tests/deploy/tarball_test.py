@@ -1,7 +1,12 @@
 #!/usr/bin/env python3
-"""Checks that the binaries in the tarball are static and work. usage: tarball_test.py BUILD_DIRECTORY"""
+"""Checks that the binaries in the tarball are static and work, and what a security review asks of both packages.
 
+usage: tarball_test.py BUILD_DIRECTORY
+"""
+
+import json
 import os
+import re
 import subprocess
 import sys
 import tarfile
@@ -13,6 +18,29 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "cluster"))
 
 def output(*command):
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=240).stdout
+
+
+def check_hardening(program):
+    described = output("readelf", "--wide", "--program-headers", "--dynamic", "--dyn-syms", program)
+    calls = ["__stack_chk_fail", "__v?[fs]n?printf_chk"] if "INTERP" in described else []
+    for sign in ("GNU_RELRO", "GNU_STACK.* RW ", "Flags:.* NOW", "Flags:.* PIE", *calls):
+        assert re.search(sign, described), f"{program} lacks {sign}"
+
+
+def check_third_party_code(build, top):
+    """The linker's arguments and the paths in Rust's panic messages show what the programs contain."""
+    components = json.loads((top / "share/doc/rqlite/sbom.cdx.json").read_text())["components"]
+    listed = {(one["name"], one.get("version", "")) for one in components}
+    commands = output("ninja", "-C", build, "-t", "commands", "rqlited", "rqlite", "rqbench")
+    archives = set(map(os.path.realpath, re.findall(r"/usr/lib/\S+\.a\b", commands)))
+    packages = re.findall(r"(?m)^(\S+): ", output("dpkg-query", "-S", *archives))
+    versions = output("dpkg-query", "-W", "-f", "${Package} ${Version}\n", *packages)
+    crates = re.findall(r"/vendor/([\w-]+)-(\d[^/]*)/src", (top / "bin/rqlited").read_bytes().decode("latin-1"))
+    linked = {*re.findall(r"(\S+) (\S+)", versions), *crates}
+    assert {"libssl-dev", "libedit-dev", "raft"} <= dict(linked).keys() and not linked - listed, linked - listed
+    assert {"SQLite", "uplot", "libc6-dev"} <= dict(listed).keys()
+    notices = (top / "share/doc/rqlite/copyright").read_text()
+    assert not [one for one in listed if " ".join(one) not in notices]
 
 
 def main(build, directory):
@@ -29,6 +57,9 @@ def main(build, directory):
     for program in ("rqlited", "rqlite", "rqbench"):
         headers = output("readelf", "--program-headers", top / "bin" / program)
         assert "LOAD" in headers and "INTERP" not in headers, f"{program} is not static"
+        check_hardening(top / "bin" / program)
+        check_hardening(build / "bin" / program)
+    check_third_party_code(build, top)
 
     os.environ["RQLITED"] = str(top / "bin/rqlited")
     import harness  # reads RQLITED

@@ -34,6 +34,11 @@ def test_the_wheel_has_the_version_of_the_driver():
     assert importlib.metadata.version("rqlitepp") == rqlitepp.__version__
 
 
+def test_the_wheel_has_the_license():
+    texts = [file.read_text() for file in importlib.metadata.files("rqlitepp") if file.name == "LICENSE"]
+    assert texts == [(TOP / "LICENSE").read_text()]
+
+
 def test_every_import_exists():
     importlib.import_module("rqlitepp.django.base")  # as Django does, whose SQLite backend has a circular import
     for path in INSTALLED.rglob("*.py"):

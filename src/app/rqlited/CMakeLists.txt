@@ -1,6 +1,6 @@
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cc)   # a part may have a folder here
 include(Licenses)
-rq_write_licenses(${CMAKE_BINARY_DIR}/generated/licenses)
+rq_write_licenses(third_party ${CMAKE_BINARY_DIR}/generated)
 add_library(rqlited_parts OBJECT ${sources} ${CMAKE_BINARY_DIR}/generated/licenses.cc)
 target_compile_options(rqlited_parts PRIVATE ${RQ_WARNINGS} ${RQ_COLD_OPTIONS})
 target_compile_definitions(rqlited_parts PRIVATE RQ_COMPILER="${RQ_COMPILER}")
