@@ -245,7 +245,11 @@ def test_a_write_that_depends_on_the_previous_one_has_no_trial_run():
 
 def test_a_serial_schema_is_a_finding_on_every_node():
     def findings():
-        return [one["cause"] for one in db.followers()[0].json("GET", "/findings")["findings"] if one["code"] == "row_locks_unused"]
+        return [
+            one["cause"]
+            for one in db.followers()[0].json("GET", "/findings")["findings"]
+            if one["code"] == "row_locks_unused"
+        ]
 
     with Database(2) as db, db.case(SCHEMA):
         db.play(f"x: CREATE TRIGGER audit AFTER DELETE ON t BEGIN SELECT 1; END | a: {ONE} | a: COMMIT")
