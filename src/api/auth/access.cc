@@ -25,12 +25,14 @@ JsonObject encode_account(const std::string& name, const Account& account) {
                    .text("sha256", token.hash)
                    .number("created_ms", token.created_ms)
                    .number("expires_ms", token.expires_ms));
-  return JsonObject()
-      .text("name", name)
+  JsonObject out;
+  out.text("name", name)
       .raw("perms", json_strings(account.permissions))
       .text("database", account.database)
       .flag("file_passwords", account.file_passwords)
       .raw("tokens", tokens.json());
+  if (account.time_limit_ms != 0) out.number("time_limit_ms", account.time_limit_ms);
+  return out;
 }
 
 std::vector<JsonValue> required_array(const JsonValue& value, bool& valid) {
@@ -40,7 +42,8 @@ std::vector<JsonValue> required_array(const JsonValue& value, bool& valid) {
 
 Account decode_account(const JsonValue& in, bool& valid) {
   Account out{.database = in["database"].required<std::string>(valid),
-              .file_passwords = in["file_passwords"].required<bool>(valid)};
+              .file_passwords = in["file_passwords"].required<bool>(valid),
+              .time_limit_ms = in["time_limit_ms"].as<std::int64_t>().value_or(0)};
   for (const JsonValue& one : required_array(in["perms"], valid))
     out.permissions.insert(one.required<std::string>(valid));
   for (const JsonValue& one : required_array(in["tokens"], valid))

@@ -29,7 +29,8 @@ struct Account {
   Permissions permissions;
   std::string database;  // as User::database
   std::vector<Token> tokens;
-  bool file_passwords = false;  // the passwords that the file has for this name are valid too
+  bool file_passwords = false;     // the passwords that the file has for this name are valid too
+  std::int64_t time_limit_ms = 0;  // of its queries; 0: none
   bool operator==(const Account&) const = default;
 };
 
@@ -40,6 +41,8 @@ struct Access {
   std::vector<std::uint64_t> recent_changes;   // their IDs, oldest first, so that a retry is recognized
   bool operator==(const Access&) const = default;
 };
+
+using TokenUses = std::map<std::string, std::int64_t>;  // by token ID: when it was last accepted, in Unix milliseconds
 
 std::string encode(const Access& access);
 // Errc::Corrupt; Errc::Unsupported for the format of a later release.

@@ -98,6 +98,29 @@ const Token* find_token(const User& user, std::string_view secret) {
   return found == user.tokens.end() || found->expired(wall_ms()) ? nullptr : &*found;
 }
 
+// Each layer identifies a request again, so repetitions within a second skip the shared mutex.
+void note_use(ReplicatedUsers& users, const Token& token) {
+  thread_local std::string last_hash;
+  thread_local std::int64_t last_second = 0;
+  const std::int64_t now_ms = wall_ms();
+  if (std::exchange(last_second, now_ms / 1000) == now_ms / 1000 && last_hash == token.hash) return;
+  last_hash = token.hash;
+  users.note_use(token.id(), now_ms);
+}
+
+void warn_of_ignored_passwords(const CredentialStore& before, const CredentialStore& file, const Access& access) {
+  const CredentialStore merged = file.with(access, 0);
+  for (const auto& [name, user] : file.users()) {
+    const User *const earlier = before.find(name), *const valid = merged.find(name);
+    const bool is_new = earlier == nullptr || earlier->passwords != user.passwords;
+    if (is_new && (valid == nullptr || valid->passwords.empty()))
+      log::warn("auth",
+                "ignored a new password in the users file, because the cluster has dropped this user or "
+                "accepts only its tokens; use another name, user=" +
+                    name);
+  }
+}
+
 class FileAuthority final : public Authority, public Sessions {
  public:
   FileAuthority(std::string path, std::optional<FileState> seen, Loaded loaded)
@@ -279,6 +302,7 @@ FileAuthority::Match FileAuthority::accept(std::shared_ptr<const CredentialStore
 
 std::optional<Caller> FileAuthority::identify(std::string_view username, std::string_view password) {
   const std::optional<Match> found = match(username, password);
+  if (found && found->token != nullptr) note_use(replicated_, *found->token);
   return found ? std::optional(Caller(found->store, found->user, found->token)) : std::nullopt;
 }
 
@@ -500,6 +524,7 @@ bool FileAuthority::reload() {
   }
   // What is unchanged stays verified, or its open streams and transactions would be revoked (revocation.h).
   if (fresh->text != text_) {
+    warn_of_ignored_passwords(*file_, fresh->users, *replicated_.current().access);
     text_ = std::move(fresh->text);
     file_ = std::make_shared<const CredentialStore>(std::move(fresh->users));
     merge();

@@ -311,7 +311,8 @@ CredentialStore CredentialStore::with(const Access& access, std::int64_t now_ms)
             .permissions = account.permissions,
             .database = account.database,
             .tokens = account.tokens,
-            .replicated = true};
+            .replicated = true,
+            .time_limit_ms = account.time_limit_ms};
     std::erase_if(user.tokens, [now_ms](const Token& token) { return token.expired(now_ms); });
     out.has_default_databases_ |= !user.database.empty();
   }

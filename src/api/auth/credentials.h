@@ -30,6 +30,7 @@ struct Password {
   std::string hash;  // if not empty, it is compared instead of `text`
   bool empty() const { return text.empty() && hash.empty(); }
   bool matches(const std::string& given) const;  // slow if there is a hash
+  bool operator==(const Password&) const = default;
 };
 
 struct User {
@@ -39,6 +40,7 @@ struct User {
   std::string database;  // where its requests go that name none; empty: `main`
   std::vector<Token> tokens;
   bool replicated = false;  // the cluster has an Account of this name
+  std::int64_t time_limit_ms = 0;  // as in Account
   bool may(std::string_view permission, std::string_view in = kMainDatabase) const {
     return grants(permissions, permission, in);
   }

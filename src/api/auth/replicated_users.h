@@ -42,12 +42,17 @@ class ReplicatedUsers {
   // Whether an unknown password may be a token that was created after the current version.
   [[nodiscard]] bool may_lack(std::string_view password) const;
 
+  // A use on this node or another. An earlier one is ignored, and so is a token that the current version lacks.
+  void note_use(const std::string& token_id, std::int64_t unix_ms);
+  [[nodiscard]] TokenUses uses() const;  // without the tokens of which none is known
+
  private:
   const std::function<void()> changed_;
   std::atomic<Freshness> freshness_{Freshness::Current};
   std::atomic<std::uint64_t> unreadable_{0};  // the number of such a version
-  mutable std::mutex mutex_;                  // guards version_
+  mutable std::mutex mutex_;                  // guards the members below
   Version version_;
+  TokenUses uses_;  // of all tokens of version_; 0: none is known
 };
 
 }  // namespace rq::auth

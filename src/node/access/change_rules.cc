@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/go_text.h"
 #include "base/json_writer.h"
 
 namespace rq::access {
@@ -67,6 +68,7 @@ Result<> alter_user(auth::Account& account, const Change& change) {
       return fail(Errc::NotFound, "user " + json_string(change.name()) + " does not have " + json_string(permission) +
                                       "; its permissions are " + json_strings(account.permissions));
   for (const std::string& permission : change.revoke()) account.permissions.erase(permission);
+  if (change.has_time_limit_ms()) account.time_limit_ms = change.time_limit_ms();
   return grant(account, change);
 }
 
@@ -77,6 +79,15 @@ Result<> create_token(auth::Account& account, const Change& change, std::int64_t
     return fail(Errc::AlreadyExists, "a user can have " + std::to_string(kTokensMax) + " tokens; revoke one first");
   account.tokens.push_back({.hash = change.token_hash(), .created_ms = now_ms, .expires_ms = change.expires_ms()});
   return {};
+}
+
+Result<> add_user(auth::Access& access, const Change& change, const Leader& leader) {
+  if (account_of(access, change.name(), leader))
+    return fail(Errc::AlreadyExists, "user " + json_string(change.name()) + " already exists");
+  RQ_CHECK(put_user(access, change, leader));
+  auth::Account& account = access.accounts[change.name()];
+  account.time_limit_ms = change.time_limit_ms();
+  return create_token(account, change, leader.now_ms);
 }
 
 // The error does not repeat the ID, because it may be a secret that was given by mistake.
@@ -93,6 +104,7 @@ Result<> revoke_token(auth::Access& access, const std::string& id, const Leader&
 Result<> edit(auth::Access& access, const Change& change, const Leader& leader) {
   if (!Change::Kind_IsValid(change.kind())) return fail(Errc::BadRequest, "the leader does not know this change");
   if (change.kind() == Change::PUT_USER) return put_user(access, change, leader);
+  if (change.kind() == Change::ADD_USER) return add_user(access, change, leader);
   if (change.kind() == Change::REVOKE_TOKEN) return revoke_token(access, change.name(), leader);
   RQ_TRY(auth::Account* const account, account_of(access, change.name(), leader));
   if (change.kind() == Change::ALTER_USER) return alter_user(*account, change);
@@ -130,7 +142,7 @@ Result<auth::Access> apply(auth::Access access, const Change& change, const Lead
   if (access.recent_changes.size() > kChangesRemembered) access.recent_changes.erase(access.recent_changes.begin());
   // Access can always be taken away, even though remembering that can take a few bytes.
   const bool is_token = change.kind() == Change::CREATE_TOKEN;
-  const bool adds = change.kind() == Change::PUT_USER || is_token || !change.grant().empty();
+  const bool adds = change.kind() == Change::PUT_USER || creates_token(change) || !change.grant().empty();
   if (adds && encode(access).size() > kBytesMax + (is_token ? kSlackBytes : 0))
     return fail(Errc::AlreadyExists,
                 "the cluster's users have reached the limit of 1 MiB; drop users or revoke tokens");
@@ -151,7 +163,12 @@ bool remove_grants(auth::Access& access, std::string_view database) {
 }
 
 std::string describe(const Change& change) {
-  const std::string name = json_string(change.name());
+  std::string name = json_string(change.name());
+  if (change.has_time_limit_ms())
+    name += " (time limit " + go_duration_text(std::chrono::milliseconds(change.time_limit_ms())) + ")";
+  if (change.kind() == Change::ADD_USER)
+    return "added user " + name + " with " + json_strings(change.grant()) + " and token " +
+           auth::Token{change.token_hash()}.id();
   if (change.kind() == Change::PUT_USER)
     return "set the permissions of user " + name + " to " + json_strings(change.grant());
   if (change.kind() == Change::DROP_USER) return "dropped user " + name;

@@ -27,6 +27,9 @@ struct Leader {
 // Errc::BadRequest: the change is invalid. NotFound: no such user, token or permission. AlreadyExists: it conflicts
 // with the state, because it would lock the administrators or the nodes out, or exceed a limit.
 Result<auth::Access> apply(auth::Access access, const Change& change, const Leader& leader);
+inline bool creates_token(const Change& change) {
+  return change.kind() == Change::CREATE_TOKEN || change.kind() == Change::ADD_USER;
+}
 bool has_applied(const auth::Access& access, const Change& change);
 
 // For a database that is dropped, so that another of that name inherits nothing. A user who may create it again keeps

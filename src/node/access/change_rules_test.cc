@@ -4,6 +4,7 @@
 
 #include <random>
 
+#include "access/expiry_rules.h"
 #include "access/http_forms.h"
 
 namespace rq::access {
@@ -39,6 +40,40 @@ TEST_F(ChangeRules, APasswordOfTheFileLastsUntilItIsRevoked) {
   EXPECT_FALSE(send("DELETE", "tokens/file:app"));
   EXPECT_TRUE(users().find("app")->passwords.empty());
   EXPECT_TRUE(users().find("app")->may("query"));
+}
+
+TEST_F(ChangeRules, AUserIsAddedWithItsTokenAndTimeLimitInOneChange) {
+  EXPECT_FALSE(send("POST", "users/ana", R"({"perms":["query"],"time_limit":"2s"})"));
+  for (const char* const path : {"users/ana", "users/app", "users/nodes"})
+    EXPECT_EQ(send("POST", path, R"({"perms":["all"]})"), Errc::AlreadyExists) << path;
+  for (const std::string limit : {R"("-1s")", R"("30")", "30", R"("")", "true"})
+    EXPECT_EQ(send("PATCH", "users/ana", R"({"time_limit":)" + limit + "}"), Errc::BadRequest) << limit;
+  EXPECT_FALSE(send("PUT", "users/ana", R"({"perms":[]})") || send("PATCH", "users/ana", R"({"grant":["ui"]})"));
+  EXPECT_EQ(users().find("ana")->tokens.size(), 1U);
+  EXPECT_EQ(users().find("ana")->time_limit_ms, 2000);
+}
+
+TEST(ExpiringTokens, AreThoseThatAClientMayStillNeed) {
+  constexpr std::int64_t kDay = 86'400'000;
+  struct Case {
+    int expires, now, used;  // days since its creation
+    bool replaced, due;
+  };
+  for (const Case& one : {Case{90, 68, 68, false, false},
+                          {90, 69, 0, false, true},
+                          {3, 1, 1, false, false},
+                          {3, 2, 1, false, true},
+                          {90, 80, 68, true, false},
+                          {90, 80, 70, true, true},
+                          {90, 96, 89, false, true},
+                          {90, 97, 89, false, false},
+                          {90, 90, 5, false, false},
+                          {0, 1, 1, false, false}}) {
+    auth::Access access;
+    access.accounts["a"].tokens = {{.hash = "old", .expires_ms = one.expires * kDay}};
+    if (one.replaced) access.accounts["a"].tokens.push_back({.hash = "new"});
+    EXPECT_EQ(expiring_tokens(access, {{"old", one.used * kDay}}, one.now * kDay).size(), one.due ? 1U : 0U) << one.now;
+  }
 }
 
 TEST_F(ChangeRules, ANewUserInheritsNoSecretFromADroppedOne) {

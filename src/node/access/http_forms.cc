@@ -29,19 +29,22 @@ Result<Change> change_for(std::string_view method, std::string_view path) {
     const std::string_view name = path.substr(kUsersPath.size());
     const bool of_tokens = name.ends_with(kTokensOfUser);
     if (method == "PUT" && !of_tokens) return make(Change::PUT_USER, name);
+    if (method == "POST" && !of_tokens) return make(Change::ADD_USER, name);
     if (method == "PATCH" && !of_tokens) return make(Change::ALTER_USER, name);
     if (method == "DELETE" && !of_tokens) return make(Change::DROP_USER, name);
     if (method == "POST" && of_tokens)
       return make(Change::CREATE_TOKEN, name.substr(0, name.size() - kTokensOfUser.size()));
   }
-  return fail(Errc::Unsupported,
-              "use GET /access; PUT, PATCH or DELETE /access/users/NAME; POST /access/users/NAME/tokens; or DELETE "
-              "/access/tokens/ID");
+  return fail(
+      Errc::Unsupported,
+      "use GET /access; POST, PUT, PATCH or DELETE /access/users/NAME; POST /access/users/NAME/tokens; or DELETE "
+      "/access/tokens/ID");
 }
 
 std::set<std::string_view> keys_of(Change::Kind kind) {
   if (kind == Change::PUT_USER) return {"perms", "database"};
-  if (kind == Change::ALTER_USER) return {"grant", "revoke"};
+  if (kind == Change::ALTER_USER) return {"grant", "revoke", "time_limit"};
+  if (kind == Change::ADD_USER) return {"perms", "database", "expires", "time_limit"};
   if (kind == Change::CREATE_TOKEN) return {"expires"};
   return {};
 }
@@ -56,6 +59,11 @@ Result<> read_field(const JsonField& field, Change& change, WallTime now) {
     if (!lifetime || lifetime->count() <= 0 || *lifetime > kLifetimeMax)
       return fail(Errc::BadRequest, R"("expires" must be a duration of up to 100 years, such as "90d" or "12h")");
     change.set_expires_ms(unix_ms(now + *lifetime));
+  } else if (field.name == "time_limit") {
+    const auto limit = parse_duration_with_days(field.value.text());
+    if (!limit || limit->count() < 0 || *limit > kLifetimeMax)
+      return fail(Errc::BadRequest, R"(the time limit must be a duration such as "30s", or "0" for none)");
+    change.set_time_limit_ms(std::chrono::ceil<std::chrono::milliseconds>(*limit).count());
   } else {
     const std::vector<JsonValue> list = field.value.elements();
     if (!field.value.is_array() || !std::ranges::all_of(list, &JsonValue::is_string))
@@ -70,7 +78,7 @@ std::string time_text(std::int64_t ms) {
   return ms == 0 ? std::string() : rfc3339_text(WallTime(std::chrono::seconds(ms / 1000)));
 }
 
-JsonObject user_json(const auth::User& user, std::int64_t now_ms) {
+JsonObject user_json(const auth::User& user, const auth::TokenUses& uses, std::int64_t now_ms) {
   JsonArray tokens;
   if (!user.passwords.empty() && user.name != "*")
     tokens.add(JsonObject().text("id", std::string(kFileToken) + user.name));
@@ -79,6 +87,7 @@ JsonObject user_json(const auth::User& user, std::int64_t now_ms) {
     one.text("id", token.id())
         .text("created", time_text(token.created_ms))
         .text_if_any("expires", time_text(token.expires_ms));
+    if (const auto use = uses.find(token.id()); use != uses.end()) one.text("last_used", time_text(use->second));
     tokens.add(token.expired(now_ms) ? one.flag("expired", true) : one);
   }
   return JsonObject()
@@ -86,6 +95,8 @@ JsonObject user_json(const auth::User& user, std::int64_t now_ms) {
       .text("source", user.replicated ? "cluster" : "file")
       .raw("perms", json_strings(user.permissions))
       .text_if_any("database", user.database)
+      .text_if_any("time_limit",
+                   user.time_limit_ms == 0 ? "" : go_duration_text(std::chrono::milliseconds(user.time_limit_ms)))
       .raw("tokens", tokens.json());
 }
 
@@ -106,9 +117,10 @@ Result<Change> read_change(const HttpRequest& request, WallTime now) {
                                         "; this request takes " + json_strings(keys_of(change.kind())));
     RQ_CHECK(read_field(field, change, now));
   }
-  if (change.kind() == Change::PUT_USER && !body["perms"].is_array())
+  if (keys_of(change.kind()).contains("perms") && !body["perms"].is_array())
     return fail(Errc::BadRequest, R"("perms" is missing; send a body such as {"perms":["query"]})");
-  if (change.kind() == Change::ALTER_USER && change.grant().empty() && change.revoke().empty())
+  if (change.kind() == Change::ALTER_USER && change.grant().empty() && change.revoke().empty() &&
+      !change.has_time_limit_ms())
     return fail(Errc::BadRequest, R"(nothing to change: set "grant" or "revoke")");
   const std::set<std::string_view> granted(change.grant().begin(), change.grant().end());
   for (const std::string& permission : change.revoke())
@@ -128,10 +140,10 @@ std::string outcome_json(const Change& change, const Replicator::Outcome& outcom
 }
 
 std::string users_json(const auth::CredentialStore& file, const auth::ReplicatedUsers::Version& version,
-                       const Replicator::Versions& nodes, WallTime now) {
+                       const auth::TokenUses& uses, const Replicator::Versions& nodes, WallTime now) {
   const auth::CredentialStore with_expired = file.with(*version.access, 0);
   JsonArray users, members;
-  for (const auto& [name, user] : with_expired.users()) users.add(user_json(user, unix_ms(now)));
+  for (const auto& [name, user] : with_expired.users()) users.add(user_json(user, uses, unix_ms(now)));
   for (const auto& [node, response] : nodes) {
     JsonObject one;
     one.text("id", node);

@@ -18,6 +18,6 @@ Result<Change> read_change(const HttpRequest& request, WallTime now);
 std::string outcome_json(const Change& change, const Replicator::Outcome& outcome, std::string_view secret);
 // It contains no secrets or hashes.
 std::string users_json(const auth::CredentialStore& file, const auth::ReplicatedUsers::Version& version,
-                       const Replicator::Versions& nodes, WallTime now);
+                       const auth::TokenUses& uses, const Replicator::Versions& nodes, WallTime now);
 
 }  // namespace rq::access

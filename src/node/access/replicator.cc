@@ -15,6 +15,7 @@ namespace {
 constexpr auto kRetryPause = std::chrono::milliseconds(20);
 constexpr auto kFetchEvery = std::chrono::seconds(1), kCallTime = std::chrono::seconds(2);
 constexpr auto kChangeTime = std::chrono::seconds(10);
+constexpr auto kExchangeUsesEvery = std::chrono::seconds(10);
 // A node that was pending when a token was issued must not call that token wrong.
 constexpr auto kCurrentFor = std::chrono::seconds(3);
 static_assert(kCurrentFor < Replicator::kWait);
@@ -34,6 +35,18 @@ Response with_version(std::uint64_t version) {
   Response response;
   response.set_version(version);
   return response;
+}
+
+void report_uses(const auth::ReplicatedUsers& users, pb::access::TokenUses& out) {
+  for (const auto& [id, time] : users.uses()) {
+    pb::access::TokenUses::Use& use = *out.add_last();
+    use.set_token_id(id);
+    use.set_unix_ms(time);
+  }
+}
+
+void learn_uses(auth::ReplicatedUsers& users, const pb::access::TokenUses& uses) {
+  for (const auto& use : uses.last()) users.note_use(use.token_id(), use.unix_ms());
 }
 
 }  // namespace
@@ -81,7 +94,7 @@ void Replicator::submit(const Request& request) {
 }
 
 void Replicator::await_members(const Outcome& outcome, SteadyTime deadline, const Done& done) {
-  probe(outcome.pending, [this, next = outcome, deadline, done](const Versions& versions) mutable {
+  probe(outcome.pending, Call(), [this, next = outcome, deadline, done](const Versions& versions) mutable {
     for (const auto& [node, response] : versions)
       if (response && response->version() >= next.committed.version()) next.pending.erase(node);
     if (next.pending.empty() || clock_.now() >= deadline) return done(next);
@@ -89,11 +102,22 @@ void Replicator::await_members(const Outcome& outcome, SteadyTime deadline, cons
   });
 }
 
-void Replicator::probe(const std::set<NodeId>& nodes, std::function<void(const Versions&)> done) {
+void Replicator::probe_members(std::function<void(const Versions&)> done) {
+  RQ_ASSERT(users_ != nullptr);
+  Call call;
+  report_uses(*users_, *call.mutable_uses());
+  probe(group_.members(), call, [this, done = std::move(done)](const Versions& versions) {
+    for (const auto& [node, response] : versions)
+      if (response) learn_uses(*users_, response->uses());
+    done(versions);
+  });
+}
+
+void Replicator::probe(const std::set<NodeId>& nodes, const Call& call, std::function<void(const Versions&)> done) {
   if (nodes.empty()) return done({});
   const auto state = std::make_shared<std::pair<Versions, decltype(done)>>(Versions(), std::move(done));
   for (const NodeId& node : nodes)
-    group_.send(node, Call(), kCallTime, [state, node, count = nodes.size()](Result<Response> response) {
+    group_.send(node, call, kCallTime, [state, node, count = nodes.size()](Result<Response> response) {
       auto& [versions, report] = *state;
       versions.emplace(node, std::move(response));
       if (versions.size() == count) report(versions);
@@ -106,6 +130,10 @@ void Replicator::receive(const Call& call, const Reply& reply) {
   if (call.kind() != Call::PROBE && !group_.leads()) return reply(fail_without_effect(Errc::NotLeader));
   const Group::Stored stored = group_.stored();
   Response response = with_version(stored.version);
+  if (users_ != nullptr && call.has_uses()) {
+    learn_uses(*users_, call.uses());
+    report_uses(*users_, *response.mutable_uses());
+  }
   if (call.kind() == Call::FETCH) {
     if (stored.version > call.version()) response.set_value(*stored.value);
     return reply(response);
@@ -158,6 +186,7 @@ std::chrono::nanoseconds Replicator::pass() {
 void Replicator::fetch() {
   const auto fetched = [this, sent = clock_.now()](const Result<Response>& response) {
     if (response && !response->value().empty()) users_->follow(response->version(), response->value());
+    if (response) learn_uses(*users_, response->uses());
     // A leader of an earlier release proves that the cluster keeps no users.
     const bool confirmed = response || response.error().code == Errc::Unsupported;
     if (confirmed) confirmed_at_ = sent;
@@ -169,6 +198,10 @@ void Replicator::fetch() {
   Call call;
   call.set_kind(Call::FETCH);
   call.set_version(users_->current().number);
+  if (!confirmed_at_ || clock_.now() >= next_exchange_) {
+    report_uses(*users_, *call.mutable_uses());
+    next_exchange_ = clock_.now() + kExchangeUsesEvery;
+  }
   next_fetch_ = SteadyTime::max();
   group_.send(*leader, std::move(call), kCallTime, fetched);
 }

@@ -68,7 +68,7 @@ class Replicator {
   void change(Change change, pb::Credentials user, Done done);
 
   using Versions = std::map<NodeId, Result<Response>>;
-  void probe_members(std::function<void(const Versions&)> done) { probe(group_.members(), std::move(done)); }
+  void probe_members(std::function<void(const Versions&)> done);  // also learns when they last accepted each token
   void receive(const Call& call, const Reply& reply);
   // Call it after any other function or callback, and when the returned time has passed.
   std::chrono::nanoseconds pass();
@@ -80,7 +80,7 @@ class Replicator {
     Done done;
     bool in_doubt = false;  // an attempt may have been committed
   };
-  void probe(const std::set<NodeId>& nodes, std::function<void(const Versions&)> done);
+  void probe(const std::set<NodeId>& nodes, const Call& call, std::function<void(const Versions&)> done);
   void submit(const Request& request);
   void await_members(const Outcome& outcome, SteadyTime deadline, const Done& done);
   void commit(const Change& change, const std::string& administrator, const Reply& reply);
@@ -94,7 +94,8 @@ class Replicator {
   const Clock& clock_;
   std::multimap<SteadyTime, std::function<void()>> retries_;
   std::optional<SteadyTime> member_since_, confirmed_at_;
-  SteadyTime next_fetch_;  // max() while one is in progress
+  SteadyTime next_exchange_;  // of the uses of tokens, with a fetch
+  SteadyTime next_fetch_;     // max() while one is in progress
   bool committing_ = false;
 };
 

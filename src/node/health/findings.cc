@@ -166,6 +166,26 @@ void compare_users(Findings& out, const Cluster& cluster) {
                  .code = "users_differ"});
 }
 
+// Two codes, so that the alert for a token that has expired does not hide the next expiry.
+void check_tokens(Findings& out, const Cluster& cluster, bool expired) {
+  constexpr std::size_t kNamedMax = 5;
+  if (!cluster.self().status) return;
+  std::vector<std::string> named;
+  std::size_t count = 0;
+  for (const pb::health::Access::Token& token : cluster.self().status->access().expiring())
+    if ((token.expires_ms() <= unix_ms(cluster.now)) == expired && ++count <= kNamedMax)
+      named.push_back("token " + token.id() + " of user " + token.user() + (expired ? " expired" : " expires") +
+                      " at " + rfc3339_text(WallTime(std::chrono::seconds(token.expires_ms() / 1000))));
+  if (count == 0) return;
+  if (count > kNamedMax) named.push_back("and " + std::to_string(count - kNamedMax) + " more");
+  out.push_back({.level = Level::Warning,
+                 .area = "access",
+                 .text = joined(named),
+                 .advice = "give the clients a new token from `.token create NAME`, check the last use of the old one "
+                           "with `.users`, and run `.token revoke ID`",
+                 .code = expired ? "token_expired" : "token_expiring"});
+}
+
 }  // namespace
 
 Findings diagnose_files(const Node& node, WallTime now) {
@@ -192,6 +212,7 @@ Findings diagnose(const Cluster& cluster) {
     check.running();
   }
   compare_users(out, cluster);
+  for (const bool expired : {true, false}) check_tokens(out, cluster, expired);
   check_databases(out, cluster);
   return out;
 }

@@ -103,6 +103,9 @@ TEST(Findings, OfNodes) {
           {"critical certificate n3", expires_in(-1)},
           {"critical users_file n2", [](TestCluster& test) { test.node(2).mutable_access()->set_error("line 3"); }},
           {"warning open_access n2", [](TestCluster& test) { test.node(2).mutable_access()->set_open_at(":4001"); }},
+          {"warning token_expired", [](TestCluster& test) { test.node(1).mutable_access()->add_expiring(); }},
+          {"warning token_expiring",
+           [](TestCluster& test) { test.node(1).mutable_access()->add_expiring()->set_expires_ms(4'000'000'000'000); }},
           {"critical auth_differs", [](TestCluster& test) { test.node(2).mutable_access()->set_has_users(true); }},
           {"warning users_differ", [](TestCluster& test) {
              for (const auto& node : test.nodes) node->mutable_access()->set_has_users(true);

@@ -6,6 +6,7 @@
 #include <array>
 #include <map>
 
+#include "access/expiry_rules.h"
 #include "base/go_text.h"
 #include "base/memory_budget.h"
 #include "base/this_process.h"
@@ -65,6 +66,15 @@ void read_counters(pb::health::Counters& out, const Database& database, bool wit
   out.set_sync_ns(as_signed(syncs.sum));
   for (const auto& route : database.api().stats())
     if (with_requests && std::ranges::find(kSqlRoutes, route->endpoint) != kSqlRoutes.end()) add_requests(out, *route);
+}
+
+void read_tokens(pb::health::Access& out, const auth::ReplicatedUsers& users, std::int64_t now_ms) {
+  for (const access::ExpiringToken& token : access::expiring_tokens(*users.current().access, users.uses(), now_ms)) {
+    pb::health::Access::Token& one = *out.add_expiring();
+    one.set_user(token.user);
+    one.set_id(token.id);
+    one.set_expires_ms(token.expires_ms);
+  }
 }
 
 void read_copy(health::Copy& out, const Database& database) {
@@ -196,6 +206,7 @@ health::Node Collector::read(const Scope& scope) {
   out.set_descriptors(as_signed(files.open));
   out.set_descriptors_max(as_signed(files.limit));
   out.mutable_access()->set_digest(users()->digest());
+  if (users_ != nullptr) read_tokens(*out.mutable_access(), users_->replicated(), out.wall_ms());
   read_databases(out, scope);
   return out;
 }

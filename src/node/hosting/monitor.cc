@@ -100,6 +100,7 @@ void Monitor::serve(const pb::health::Request& request, SteadyTime arrived,
   collector_->read_disk(*node.mutable_disk());
   node.set_wall_ms(unix_ms(process_->clock.wall()));
   const std::shared_ptr<const pb::health::Access> users = collector_->users();
+  node.mutable_access()->clear_expiring();
   node.mutable_access()->set_digest(users->digest());
   node.mutable_access()->set_admits_strangers(users->admits_strangers());
   if (users->digest() != request.users_digest()) *node.mutable_access()->mutable_users() = users->users();

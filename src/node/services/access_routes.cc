@@ -4,6 +4,7 @@
 #include "access/http_forms.h"
 #include "base/go_text.h"
 #include "cluster/peer_call.h"
+#include "executor/settings.h"
 #include "services/access_member.h"
 #include "services/services.h"
 #include "services/status_for.h"
@@ -15,7 +16,8 @@ namespace {
 Result<> check_access_query(std::string_view query) {
   RQ_TRY(const http::QueryPairs pairs, http::parse_query(query));
   for (const auto& [key, value] : pairs)
-    if (key == "expires" || key == "database" || key == "perms" || key == "grant" || key == "revoke")
+    if (key == "expires" || key == "database" || key == "perms" || key == "grant" || key == "revoke" ||
+        key == "time_limit")
       return fail(Errc::BadRequest, key + " belongs in the JSON body");
   return {};
 }
@@ -63,7 +65,15 @@ class AccessRoutes final : public Part {
       return api_->respond_error(
           *call.exchange, 409,
           "authentication is off: start all nodes with -auth and an administrator, as rqlited init does");
-    if (node_->store_if_open() == nullptr) return refuse(call, {Errc::NotOpen, {}});
+    const store::Store* const store = node_->store_if_open();
+    if (store == nullptr) return refuse(call, {Errc::NotOpen, {}});
+    // A leader of Release 5 would discard time limits. The shell adds a user in two steps after that release's 405.
+    if (!lists && !store->has_feature_version(executor::kRowLocks)) {
+      if (change->has_time_limit_ms())
+        return refuse(call, {Errc::Unsupported, "a time limit cannot be set until all nodes have been upgraded"});
+      if (change->kind() == access::Change::ADD_USER)
+        return api_->respond_error(*call.exchange, 405, "use PUT until all nodes have been upgraded");
+    }
     lists ? list(call) : submit(call, *std::move(change));
   }
 
@@ -72,7 +82,8 @@ class AccessRoutes final : public Part {
       replicator.probe_members([this, call](const access::Replicator::Versions& nodes) {
         auth::Authority& users = *api_->authority();
         respond(call, 200,
-                access::users_json(*users.file(), users.replicated().current(), nodes, node_->clock().wall()));
+                access::users_json(*users.file(), users.replicated().current(), users.replicated().uses(), nodes,
+                                   node_->clock().wall()));
       });
     });
   }
@@ -82,7 +93,7 @@ class AccessRoutes final : public Part {
     SystemRng rng;
     change.set_id(rng.next());
     std::string secret;
-    if (change.kind() == access::Change::CREATE_TOKEN) {
+    if (access::creates_token(change)) {
       secret = auth::new_token_secret(api_->authority()->replicated().current().number + 1, rng);
       change.set_token_hash(auth::token_hash(secret));
     }

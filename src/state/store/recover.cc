@@ -290,7 +290,11 @@ Result<bool> recover_at_start(io::Disk& disk, const std::string& data_dir, NodeF
   }
   const bool leftover = recovery_number(peers, position.record) != 0 || restates_voters(peers, position);
   if (leftover && number == 0 && !forced && !torn && !unsettled) return false;
-  return recover_membership(disk, data_dir, node);
+  RQ_TRY(const bool recovered, recover_membership(disk, data_dir, node));
+  log::warn("audit", "recovered from quorum loss with version " + std::to_string(position.record.access.version) +
+                         " of the cluster's users; unless another survivor has a later version, users and tokens "
+                         "that were removed after it work again; check .users");
+  return recovered;
 }
 
 Result<> enter_recovery(io::Disk& disk, const std::string& data_dir, const std::vector<Peer>& peers,
