@@ -97,6 +97,13 @@ class Dispatcher::LocalJob final : public store::SqlJob {
     begun = call_->route.has_waited() ? dispatcher.context_.clock.now() : call_->begun;
     user = call_->routing.credentials.username;
   }
+  [[nodiscard]] std::function<bool()> revocation() const override {
+    return revocation_check(dispatcher_.context_.door.authority(), user, call_->routing.credentials.password,
+                            request.kind());
+  }
+  [[nodiscard]] std::chrono::milliseconds time_limit() const override {
+    return time_limit_of(dispatcher_.context_.door.authority(), user);
+  }
   [[nodiscard]] bool canceled() const override { return call_->canceled(); }
   bool on_net_thread(std::function<void()> work) override {
     return dispatcher_.context_.on_net_thread(call_->net_thread, std::move(work));
@@ -127,6 +134,7 @@ class Dispatcher::LocalStep final : public transaction::TransactionCall {
     user = call_->routing.credentials.username;
     revoked = revocation_check(dispatcher.context_.door.authority(), user, call_->routing.credentials.password,
                                request.kind());
+    time_limit = time_limit_of(dispatcher.context_.door.authority(), user);
     begun = call_->begun;
     counters = call_->transaction.counters;
   }
@@ -176,6 +184,7 @@ void Dispatcher::run(const Call& call) {
   if (const Result<> identified = identify(*call); !identified) return refuse(*call, identified.error());
   const session::Credentials& user = call->routing.credentials;
   apply_credentials(call->request, context_.door.authority(), user.username, user.password);
+  if (call->request.has_readable()) call->request.mutable_readable()->set_address(user.address);
   start(call);
 }
 

@@ -16,8 +16,13 @@ namespace {
 
 class ForwardedJob final : public store::SqlJob {
  public:
-  ForwardedJob(const ForwardedSql& node, Requester requester)
-      : view_(node.view), leaving_(node.leaving), requester_(std::move(requester)) {}
+  ForwardedJob(const ForwardedSql& node, Requester requester, std::string password)
+      : view_(node.view), leaving_(node.leaving), users_(node.door.authority()), password_(std::move(password)),
+        requester_(std::move(requester)) {}
+  [[nodiscard]] std::function<bool()> revocation() const override {
+    return revocation_check(users_, user, password_, request.kind());
+  }
+  [[nodiscard]] std::chrono::milliseconds time_limit() const override { return time_limit_of(users_, user); }
   [[nodiscard]] bool canceled() const override { return requester_.responder->canceled(); }
 
  private:
@@ -32,6 +37,8 @@ class ForwardedJob final : public store::SqlJob {
 
   const cluster::View& view_;
   const std::atomic<bool>& leaving_;
+  auth::Authority* const users_;
+  const std::string password_;
   const Requester requester_;
 };
 
@@ -70,7 +77,8 @@ void serve_request(const ForwardedSql& node, pb::SqlRequest& message, cluster::P
   if (const Result<> room = reserve_for(message.request(), *responder); !room)
     return responder->reply(fail(room.error()));
   const auto job = std::make_shared<ForwardedJob>(
-      node, Requester{std::move(responder), message.fetches() ? &node.results : nullptr});
+      node, Requester{std::move(responder), message.fetches() ? &node.results : nullptr},
+      message.credentials().password());
   job->request.Swap(message.mutable_request());
   job->options = options_in(message);
   job->begun = node.clock.now();
@@ -99,6 +107,7 @@ void serve_step(const ForwardedSql& node, pb::TransactionRequest& message, clust
   apply_credentials(call->request, node.door.authority(), call->user, message.credentials().password());
   call->revoked = revocation_check(node.door.authority(), call->user, message.credentials().password(),
                                    call->request.kind());
+  call->time_limit = time_limit_of(node.door.authority(), call->user);
   call->begun = node.clock.now();
   call->counters = command::counters_in(message.counters());
   node.store.transactions().run(std::move(call));

@@ -7,6 +7,13 @@ auth::Caller admitted_caller(auth::Authority& users, std::string_view username, 
   return caller ? *std::move(caller) : users.anybody();
 }
 
+std::chrono::milliseconds time_limit_of(const auth::Authority* users, std::string_view username) {
+  if (users == nullptr) return {};
+  const auth::Caller anybody = users->anybody();
+  const auth::User* const user = anybody.users().find(username);
+  return std::chrono::milliseconds(user == nullptr ? 0 : user->time_limit_ms);
+}
+
 void apply_credentials(pb::Request& request, auth::Authority* users, std::string_view username,
                        std::string_view password) {
   if (users == nullptr) return;
@@ -16,6 +23,9 @@ void apply_credentials(pb::Request& request, auth::Authority* users, std::string
   if (caller.may("query")) return;
   const std::vector<std::string> tables = caller.tables();
   request.mutable_readable()->mutable_tables()->Assign(tables.begin(), tables.end());
+  pb::Author& reader = *request.mutable_readable()->mutable_reader();
+  reader.set_user(std::string(caller.name()));
+  reader.set_token_id(caller.token_id());
 }
 
 }  // namespace rq::database

@@ -13,6 +13,9 @@ inline bool may_run(const auth::Caller& caller, pb::Request::Kind kind) {
 // The caller whose credentials were checked a moment ago; anonymous if they have since become invalid.
 auth::Caller admitted_caller(auth::Authority& users, std::string_view username, std::string_view password);
 
+// 0: none. `users`: null without -auth.
+std::chrono::milliseconds time_limit_of(const auth::Authority* users, std::string_view username);
+
 // Message: pb::Request or pb::LoadImage. An anonymous caller leaves no author.
 template <class Message>
 void set_author(Message& message, const auth::Caller& caller) {

@@ -8,12 +8,13 @@ namespace rq::sql {
 namespace {
 constexpr auto kLongRead = std::chrono::milliseconds(50);
 constexpr std::size_t kIdleKept = 64;  // connections that nobody uses, for a while
+constexpr const char* kNoConnection = "all read connections are in use; retry later";
 }  // namespace
 
 PinnedRead::~PinnedRead() {
   if (!reader_) return;
   reader_->end_snapshot();
-  pool_->give_back(std::move(reader_));
+  pool_->give_back(std::move(reader_), user_);
 }
 
 bool PinnedRead::outdated() const {
@@ -21,14 +22,12 @@ bool PinnedRead::outdated() const {
   return reader_->file_generation() != pool_->exchanges_;
 }
 
-bool ReadPool::free() const { return !draining_ && has_connection(); }
+bool ReadPool::free(const std::string& user) const { return !draining_ && has_connection(user); }
 
-bool ReadPool::has_connection() const {
-  const auto limit = options_.connections_max <= 0 ? SIZE_MAX : static_cast<std::size_t>(options_.connections_max);
-  return !exchanging_ && (!idle_.empty() || in_use_.size() < limit);
-}
+bool ReadPool::has_connection(const std::string& user) const { return !exchanging_ && connections_.admits(user); }
 
-Result<std::unique_ptr<Reader>> ReadPool::take_reader(std::unique_lock<std::mutex>& lock) {
+Result<std::unique_ptr<Reader>> ReadPool::take_reader(Lock& lock, const std::string& user) {
+  connections_.add(user);
   std::unique_ptr<Reader> reader;
   if (!idle_.empty()) {
     reader = std::move(idle_.back().reader);
@@ -47,6 +46,7 @@ Result<std::unique_ptr<Reader>> ReadPool::take_reader(std::unique_lock<std::mute
     place->reader = opened->get();
     if (exchanging_) freed_.notify_all();
   } else {
+    connections_.remove(user);
     in_use_.erase(place);
     freed_.notify_all();
     ready_.notify_one();
@@ -54,19 +54,20 @@ Result<std::unique_ptr<Reader>> ReadPool::take_reader(std::unique_lock<std::mute
   return opened;
 }
 
-void ReadPool::give_back(std::unique_ptr<Reader> reader) {
+void ReadPool::give_back(std::unique_ptr<Reader> reader, const std::string& user) {
   std::unique_ptr<Reader> surplus;
   {
     const std::lock_guard lock(mutex_);
     const auto place = std::ranges::find(in_use_, reader.get(), &InUse::reader);
     const bool current = place->exchanges == exchanges_;
     in_use_.erase(place);
+    connections_.remove(user);
     if (current && idle_.size() < kIdleKept && !stopping_)
       idle_.push_back({std::move(reader), options_.reader.clock->now()});
     else
       surplus = std::move(reader);
     freed_.notify_all();
-    if (!queue_.empty()) ready_.notify_one();
+    if (!queues_.empty()) ready_.notify_one();
   }
 }
 
@@ -102,62 +103,80 @@ void ReadPool::admit() {
   ready_.notify_all();
 }
 
-Result<> ReadPool::may_wait() const {
-  if (stopping_) return fail(Errc::NotOpen);
-  if (queue_.size() + pinned_.size() >= options_.queue_max) return fail(overloaded("too many reads wait"));
-  return {};
-}
-
-void ReadPool::wake_one() {
-  if (sleeping_ >= queue_.size() + pinned_.size() || running_ >= options_.threads_max) return ready_.notify_one();
+void ReadPool::wake_one(const std::string& user) {
+  const bool is_shared = working_.has_others(user) || waiting_.has_others(user);
+  const unsigned useful = options_.threads_max * (is_shared ? FairShares::kOverdraft : 1);
+  if (sleeping_ != 0 && working_.admits(user)) ready_.notify_one();
+  if (sleeping_ >= waiting_.total() || running_ >= useful) return;
   if (threads_.post([this] { keep_running("read", [this] { run(); }); })) ++running_;
 }
 
-Result<> ReadPool::enqueue(Waiting waiting) {
+// A job that is refused is destroyed after the lock, because it may give a connection back.
+Result<> ReadPool::enqueue(Waiting waiting, const std::string& user) {
+  std::list<Waiting> one;
+  const bool is_pinned = one.emplace_back(std::move(waiting)).pinned != nullptr;
   const std::lock_guard lock(mutex_);
-  RQ_CHECK(may_wait());
-  if (!free()) ++waits_;
-  queue_.push_back(std::move(waiting));
-  wake_one();
+  if (stopping_) return fail(Errc::NotOpen);
+  if (!waiting_.admits(user)) return fail(overloaded("too many reads wait"));
+  if (!is_pinned && !free(user)) ++waits_;
+  waiting_.add(user);
+  std::list<Waiting>& jobs = is_pinned ? queues_[user].pinned : queues_[user].others;
+  jobs.splice(jobs.end(), one);
+  wake_one(user);
   return {};
 }
 
-Result<> ReadPool::submit(Job job) { return enqueue({.job = std::move(job), .keeps = nullptr}); }
+Result<> ReadPool::submit(Job job, const std::string& user) { return enqueue({.job = std::move(job)}, user); }
 
-Result<> ReadPool::submit_to_keep(KeepingJob job) { return enqueue({.job = nullptr, .keeps = std::move(job)}); }
+Result<> ReadPool::submit_to_keep(KeepingJob job, const std::string& user) {
+  return enqueue({.keeps = std::move(job)}, user);
+}
 
 Result<PinnedRead> ReadPool::pin(const PinnedRead* replaces) {
+  if (replaces == nullptr) return pin_for({});
   std::unique_lock lock(mutex_);
   if (stopping_) return fail(Errc::NotOpen);
-  if (!(replaces != nullptr ? has_connection() : free()))  // the apply thread waits for no reader
-    return fail(Errc::Busy, "all read connections are in use; retry later");
-  return pin(lock);
+  if (!has_connection(replaces->user())) return fail(Errc::Busy, kNoConnection);
+  return pin(lock, replaces->user());
+}
+
+Result<PinnedRead> ReadPool::pin_for(const std::string& user) {
+  std::unique_lock lock(mutex_);
+  if (stopping_) return fail(Errc::NotOpen);
+  if (!free(user)) return fail(Errc::Busy, kNoConnection);  // the apply thread waits for no reader
+  return pin(lock, user);
 }
 
 Result<PinnedRead> ReadPool::pin_urgently() {
   std::unique_lock lock(mutex_);
   if (stopping_) return fail(Errc::NotOpen);
   if (exchanging_) return fail(Errc::Busy, "the database is being replaced; retry later");
-  return pin(lock);
+  return pin(lock, {});
 }
 
-Result<PinnedRead> ReadPool::pin(std::unique_lock<std::mutex>& lock) {
-  RQ_TRY(std::unique_ptr<Reader> reader, take_reader(lock));
+Result<PinnedRead> ReadPool::pin(Lock& lock, const std::string& user) {
+  RQ_TRY(std::unique_ptr<Reader> reader, take_reader(lock, user));
   lock.unlock();
   if (const Result<> begun = reader->begin_snapshot(); !begun) {
-    give_back(std::move(reader));
+    give_back(std::move(reader), user);
     return fail(begun.error());
   }
-  return PinnedRead(*this, std::move(reader));
+  return PinnedRead(*this, std::move(reader), user);
 }
 
 Result<> ReadPool::submit_pinned(std::shared_ptr<PinnedRead> pinned, std::function<void(Reader&)> job) {
-  std::function<void()> work = [pinned = std::move(pinned), job = std::move(job)] { job(pinned->reader()); };
-  const std::lock_guard lock(mutex_);
-  RQ_CHECK(may_wait());  // `work` ends behind the lock: its connection is given back then
-  pinned_.push_back(std::move(work));
-  wake_one();
-  return {};
+  const std::string user = pinned->user();
+  return enqueue({.pinned = [pinned = std::move(pinned), job = std::move(job)] { job(pinned->reader()); }}, user);
+}
+
+ReadPool::Queues::iterator ReadPool::next_queue() {
+  auto next = queues_.upper_bound(served_last_);
+  for (std::size_t tried = 0; tried < queues_.size(); ++tried, ++next) {
+    if (next == queues_.end()) next = queues_.begin();
+    const auto& [user, queue] = *next;
+    if (stopping_ || (working_.admits(user) && (!queue.pinned.empty() || free(user)))) return next;
+  }
+  return queues_.end();
 }
 
 // What waits when the pool stops is told so, but for those who have their connection: they are answered.
@@ -166,34 +185,40 @@ void ReadPool::run() {
   std::unique_lock lock(mutex_);
   while (true) {
     ++sleeping_;
-    const bool woken = ready_.wait_for(lock, kThreadKept,
-                                       [&] { return stopping_ || !pinned_.empty() || (!queue_.empty() && free()); });
+    ready_.wait_for(lock, kThreadKept, [this] { return stopping_ || next_queue() != queues_.end(); });
     --sleeping_;
-    if (!woken && !queue_.empty()) continue;
-    if (!pinned_.empty()) {
-      std::function<void()> work = std::move(pinned_.front());
-      pinned_.pop_front();
-      lock.unlock();
-      (void)contained("read", work);
-      work = nullptr;
-      lock.lock();
-      continue;
-    }
-    if (queue_.empty()) break;
-    Waiting waiting = std::move(queue_.front());
-    queue_.pop_front();
-    Result<std::unique_ptr<Reader>> reader = stopping_ ? Result<std::unique_ptr<Reader>>(fail(Errc::NotOpen))
-                                                       : take_reader(lock);
-    lock.unlock();
-    run(std::move(waiting), std::move(reader));
-    lock.lock();
+    if (queues_.empty()) break;
+    if (const auto next = next_queue(); next != queues_.end()) run_first(next, lock);
   }
   --running_;
 }
 
-void ReadPool::run(Waiting&& waiting, Result<std::unique_ptr<Reader>>&& reader) {
+void ReadPool::run_first(Queues::iterator queue, Lock& lock) {
+  const std::string user = served_last_ = queue->first;
+  working_.add(user);
+  waiting_.remove(user);
+  auto& [pinned, others] = queue->second;
+  std::list<Waiting>& jobs = pinned.empty() ? others : pinned;
+  Waiting waiting = std::move(jobs.front());
+  jobs.pop_front();
+  if (pinned.empty() && others.empty()) queues_.erase(queue);
+  // The end of one user's work can let several others start.
+  if (working_.has_others(user) && next_queue() != queues_.end()) ready_.notify_one();
+  (void)contained("read", [&] {
+    if (waiting.pinned) return lock.unlock(), waiting.pinned();
+    auto reader = stopping_ ? Result<std::unique_ptr<Reader>>(fail(Errc::NotOpen)) : take_reader(lock, user);
+    lock.unlock();
+    run(std::move(waiting), std::move(reader), user);
+  });
+  if (lock.owns_lock()) lock.unlock();  // after an exception
+  waiting = {};
+  lock.lock();
+  working_.remove(user);
+}
+
+void ReadPool::run(Waiting&& waiting, Result<std::unique_ptr<Reader>>&& reader, const std::string& user) {
   if (KeepingJob keeps = std::move(waiting.keeps)) {
-    Result<std::shared_ptr<PinnedRead>> kept = reader ? std::make_shared<PinnedRead>(*this, *std::move(reader))
+    Result<std::shared_ptr<PinnedRead>> kept = reader ? std::make_shared<PinnedRead>(*this, *std::move(reader), user)
                                                       : Result<std::shared_ptr<PinnedRead>>(fail(reader.error()));
     (void)contained("read", [&] { keeps(std::move(kept)); });
     return;
@@ -201,7 +226,7 @@ void ReadPool::run(Waiting&& waiting, Result<std::unique_ptr<Reader>>&& reader) 
   Job job = std::move(waiting.job);
   (void)contained("read", [&] { reader ? job(reader->get(), nullptr) : job(nullptr, &reader.error()); });
   job = nullptr;
-  if (reader) give_back(*std::move(reader));
+  if (reader) give_back(*std::move(reader), user);
 }
 
 void ReadPool::drop_unused(SteadyTime since, std::size_t keep) {
@@ -239,7 +264,7 @@ ReadPool::Stats ReadPool::stats() const {
   const std::lock_guard lock(mutex_);
   return {.connections = idle_.size() + in_use_.size(),
           .busy = in_use_.size(),
-          .waiting = queue_.size() + pinned_.size(),
+          .waiting = waiting_.total(),
           .waits = waits_,
           .oldest_use = in_use_.empty() ? SteadyTime::max() : in_use_.front().since};
 }

@@ -1,9 +1,9 @@
 // ReadPool: read connections with threads of their own (read-N), which it keeps while they are needed.
 //
-// Busy threads: at most `threads_max`; connections: at most `connections_max`. Jobs wait in a bounded queue
-// (Errc::Busy beyond). A thread takes a job only when there is a connection for it: one that holds its own (pin())
-// always finds a thread. Threads: all functions from any thread. stop() interrupts what runs and fails what waits; may
-// be called twice.
+// Busy threads, connections and waiting jobs (Errc::Busy beyond) each have a limit, which is divided among the users as
+// FairShares. Users take turns; the node's own work and anonymous clients are the user "". A thread takes a job only
+// when there is a connection for it, so one that holds its own (pin()) always finds a thread.
+// Threads: all functions from any thread. stop() interrupts what runs and fails what waits; may be called twice.
 #pragma once
 
 #include <atomic>
@@ -11,12 +11,16 @@
 #include <condition_variable>
 #include <deque>
 #include <functional>
+#include <list>
+#include <map>
 #include <memory>
 #include <mutex>
+#include <string>
 #include <vector>
 
 #include "base/result.h"
 #include "base/workers.h"
+#include "sql/fair_shares.h"
 #include "sql/reader.h"
 
 namespace rq::sql {
@@ -26,11 +30,13 @@ class ReadPool;
 // A connection whose read transaction was opened at a certain moment. Ends it and gives it back when destroyed.
 class PinnedRead {
  public:
-  PinnedRead(ReadPool& pool, std::unique_ptr<Reader> reader) : pool_(&pool), reader_(std::move(reader)) {}
+  PinnedRead(ReadPool& pool, std::unique_ptr<Reader> reader, std::string user)
+      : pool_(&pool), reader_(std::move(reader)), user_(std::move(user)) {}
   PinnedRead(PinnedRead&&) = default;
   PinnedRead& operator=(PinnedRead&&) = delete;
   ~PinnedRead();
   Reader& reader() { return *reader_; }
+  const std::string& user() const { return user_; }
   bool outdated() const;  // the database file has been replaced, and this connection still shows the old one
   // Goes on with what is committed now. On error there is no transaction.
   Result<> renew() {
@@ -41,6 +47,7 @@ class PinnedRead {
  private:
   ReadPool* pool_;
   std::unique_ptr<Reader> reader_;
+  std::string user_;
 };
 
 class ReadPool {
@@ -63,16 +70,17 @@ class ReadPool {
   explicit ReadPool(Options options) : options_(std::move(options)) {}
   ~ReadPool() { stop(); }
 
-  Result<> submit(Job job);  // Errc::Busy, NotOpen: the job is dropped uncalled
+  Result<> submit(Job job, const std::string& user = {});  // Errc::Busy, NotOpen: the job is dropped uncalled
   // Opens a read transaction on the calling thread, now; waits for nobody. Errc::Busy: no connection is free; Io ...
   // `replaces`: one that the caller holds and is about to give up. drain() waits for the caller then in any case, and
   // does not keep it out.
   Result<PinnedRead> pin(const PinnedRead* replaces = nullptr);
+  Result<PinnedRead> pin_for(const std::string& user);
   // The same for a short read that others wait for: it ignores drain() and may exceed the limit of connections.
   // Errc::Busy only while the database file is being replaced.
   Result<PinnedRead> pin_urgently();
   // As submit(), but whoever gets the connection keeps it for as long as he likes. Nothing is held fast yet: renew().
-  Result<> submit_to_keep(KeepingJob job);
+  Result<> submit_to_keep(KeepingJob job, const std::string& user = {});
   Result<> submit_pinned(std::shared_ptr<PinnedRead> pinned, std::function<void(Reader&)> job);
   // The database file is exchanged: between the two nobody gets a connection; those in use show the old file until they
   // are given back, and are closed then.
@@ -92,25 +100,35 @@ class ReadPool {
   struct Waiting {
     Job job;
     KeepingJob keeps;  // or this one
+    std::function<void()> pinned;  // or this one, which has its connection
   };
+  struct Queue {
+    std::list<Waiting> pinned, others;
+  };
+  using Queues = std::map<std::string, Queue>;  // by user; none is empty
+  using Lock = std::unique_lock<std::mutex>;
   void run();
-  bool free() const;  // locked: somebody may have a connection now
-  bool has_connection() const;  // locked: the same, but for drain()
-  Result<std::unique_ptr<Reader>> take_reader(std::unique_lock<std::mutex>& lock);  // when free()
-  Result<PinnedRead> pin(std::unique_lock<std::mutex>& lock);                       // unlocks
-  void interrupt_readers();                                                         // locked
-  void give_back(std::unique_ptr<Reader> reader);
-  Result<> may_wait() const;  // locked
-  Result<> enqueue(Waiting waiting);
-  void run(Waiting&& waiting, Result<std::unique_ptr<Reader>>&& reader);
-  void wake_one();  // locked
+  Queues::iterator next_queue();  // locked: the one whose turn it is, among those that can start a job
+  void run_first(Queues::iterator queue, Lock& lock);
+  bool free(const std::string& user) const;            // locked: it may have a connection now
+  bool has_connection(const std::string& user) const;  // locked: the same, but for drain()
+  Result<std::unique_ptr<Reader>> take_reader(Lock& lock, const std::string& user);  // when free()
+  Result<PinnedRead> pin(Lock& lock, const std::string& user);                       // unlocks
+  void interrupt_readers();                                                          // locked
+  void give_back(std::unique_ptr<Reader> reader, const std::string& user);
+  Result<> enqueue(Waiting waiting, const std::string& user);
+  void run(Waiting&& waiting, Result<std::unique_ptr<Reader>>&& reader, const std::string& user);
+  void wake_one(const std::string& user);  // locked
 
   const Options options_;
   mutable std::mutex mutex_;       // guards all below
   std::condition_variable ready_;  // there is something to do, and a connection for it
   std::condition_variable freed_;  // for those who wait until nobody reads
-  std::deque<Waiting> queue_;
-  std::deque<std::function<void()>> pinned_;  // have their connection
+  Queues queues_;
+  std::string served_last_;
+  FairShares waiting_{options_.queue_max}, working_{options_.threads_max};
+  FairShares connections_{options_.connections_max <= 0 ? SIZE_MAX
+                                                        : static_cast<std::size_t>(options_.connections_max)};
   struct Idle {
     std::unique_ptr<Reader> reader;
     SteadyTime since;
@@ -127,7 +145,7 @@ class ReadPool {
   std::uint64_t exchanges_ = 0;  // of the file: a connection from before is closed when it is free
   bool exchanging_ = false, draining_ = false;
   bool stopping_ = false;
-  Workers threads_{"read", options_.threads_max};
+  Workers threads_{"read", FairShares::kOverdraft* options_.threads_max};
 };
 
 }  // namespace rq::sql

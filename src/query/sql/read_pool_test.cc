@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <future>
+#include <semaphore>
 
 namespace rq::sql {
 namespace {
@@ -53,6 +54,30 @@ TEST_F(ReadPoolTest, APinnedReadFindsAThreadWhileOthersWaitForConnections) {
   ASSERT_EQ(waits.wait_for(10s), std::future_status::ready);
   EXPECT_EQ(waits.get(), "served");
   EXPECT_EQ(pool.stats().waits, 1u);
+}
+
+TEST_F(ReadPoolTest, AUserWithAllThreadsConnectionsAndPlacesDoesNotStopAnother) {
+  std::counting_semaphore<> started(0), finish(0);
+  ReadPool::Options small = options(4, 4);
+  small.queue_max = 2;
+  ReadPool pool(small);
+  const auto slow = [&](Reader*, const Error*) { started.release(), finish.acquire(); };
+  const auto starts = [&](const char* user) { return pool.submit(slow, user) && started.try_acquire_for(10s); };
+  for (int i = 0; i < 4; ++i) EXPECT_TRUE(starts("ana"));
+  EXPECT_TRUE(pool.submit(slow, "ana") && pool.submit(slow, "ana"));
+  EXPECT_FALSE(pool.submit(slow, "ana") || pool.pin_for("ana"));
+  EXPECT_TRUE(pool.pin_for("app"));
+  EXPECT_TRUE(starts("app") && starts("app"));
+  EXPECT_FALSE(pool.pin_for("app"));
+  EXPECT_EQ(pool.stats().waiting, 2u);
+  finish.release(9);
+}
+
+TEST(FairShares, ManyUsersCannotExceedTheOverdraft) {
+  FairShares shares(4);
+  for (char user = 'a'; user <= 'z'; ++user)
+    while (shares.admits({user})) shares.add({user});
+  EXPECT_EQ(shares.total(), 12u);
 }
 
 // A transaction that moves its view during a checkpoint must not be lost.

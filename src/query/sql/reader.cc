@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/contain.h"
+#include "base/go_text.h"
 #include "sql/fixed_time.h"
 #include "sql/heap_meter.h"
 #include "sql/parameters.h"
@@ -213,7 +214,15 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
       return Ran::Done;
     }
   }
-  const Counters counters = request.has_readable() ? Counters() : options.counters;  // they reveal others' writes
+  const bool is_limited = options.time_limit.count() > 0 && clock_.now() + options.time_limit < budget.deadline;
+  if (is_limited) budget.deadline = clock_.now() + options.time_limit;
+  const auto timeout = [&] {
+    return Error{Errc::Sql, is_limited
+                                ? "query timeout: the user's time limit is " + go_duration_text(options.time_limit)
+                                : "query timeout"};
+  };
+  // Outside a session, they would reveal the writes of others.
+  const Counters counters = request.has_readable() && !request.has_session() ? Counters() : options.counters;
   rq_set_counters(connection_->handle(), counters.last_insert_rowid, counters.changes, counters.total_changes);
   connection_->arm(budget);
   struct End {  // also by an exception: the next request finds nothing of this one
@@ -244,7 +253,7 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
     }
     if (timed_out || clock_passed(budget)) {
       timed_out = true;
-      writer.error({Errc::Sql, "query timeout"}, ResultWriter::Failed::Read, {.code = SQLITE_INTERRUPT});
+      writer.error(timeout(), ResultWriter::Failed::Read, {.code = SQLITE_INTERRUPT});
       continue;
     }
     const Result<> done = statement.describe() ? describe(statement.sql(), writer) : run_string(statement, writer);
@@ -259,7 +268,7 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
     }
     if (why == Stop::Deadline) {
       timed_out = true;
-      writer.error({Errc::Sql, "query timeout"}, ResultWriter::Failed::Read, {.code = SQLITE_INTERRUPT});
+      writer.error(timeout(), ResultWriter::Failed::Read, {.code = SQLITE_INTERRUPT});
       continue;
     }
     if (done.error().code == Errc::Corrupt && (rq_take_faults() & (RQ_DAMAGE | RQ_NO_ROW)) != 0 && options_.on_damage)

@@ -64,6 +64,7 @@ class Reader final : private Authorizer {
     // Is told when each statement after the first begins. The caller begins the first and ends the last, with clock
     // readings that it needs anyway.
     command::Progress* progress = nullptr;
+    std::chrono::milliseconds time_limit{0};  // of the user, for the whole request; 0: none
   };
   enum class Ran : std::uint8_t { Done, Exceeded };
   Ran run(const pb::Request& request, command::Outcome& outcome, const RunOptions& options);

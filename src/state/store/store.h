@@ -57,6 +57,9 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   // effect; a write that was proposed ends with applied() or failed().
   void finish(Result<command::Outcome>&& result);
   virtual bool canceled() const { return false; }
+  // Called only for a read that is not short. The check is as TransactionCall::revoked; a limit of 0 is none.
+  virtual std::function<bool()> revocation() const { return nullptr; }
+  virtual std::chrono::milliseconds time_limit() const { return {}; }
   // Runs `work` on the net thread of the request, where its inline reader is. Default: none, reads go to the pool.
   virtual bool on_net_thread(std::function<void()> work) { return (void)work, false; }
 
@@ -271,6 +274,7 @@ class Store {
   Result<> room_for_vacuum() const;
   DiskShare* disk_share() const { return disk_share_.get(); }  // null without Options::disk_budget
   bool log_is_full() const { return replica_->log_is_full(); }
+  void erase(Keeper::Erasure erasure) { keeper_->erase(std::move(erasure)); }
   // Snapshot: keeper.h. `trailing` 0: the default. The value: whether there was anything new.
   void snapshot(std::uint64_t trailing, std::function<void(Result<bool>)> done) {
     keeper_->snapshot(trailing, std::move(done));
@@ -302,6 +306,9 @@ class Store {
   // For the texts of one listing. It compiles them against this node's schema, for a limited time in all, and needs
   // neither the read pool nor the apply thread. Not for a thread that must not block.
   sql::Redactor redactor() const;
+  std::string plan_of(const std::string& sql) const;  // on one line; empty: it has none. Blocks like redactor().
+  SlowLog& slow_log() { return slow_log_; }
+  transaction::RowLocks& row_locks() { return *row_locks_; }
   // When the newest entry applied here was sealed by its leader; nullopt: none since start.
   std::optional<WallTime> last_appended() const;
   std::optional<WallTime> last_applied_at() const;
@@ -328,8 +335,8 @@ class Store {
   void note_time(const SqlJob& job, std::chrono::nanoseconds took, Histogram* times, std::string_view where,
                  const command::Outcome& outcome);
   void list(SqlJob& job, sql::Statements::Waits waits, bool write = false);
+  void read_pinned(const std::vector<std::shared_ptr<SqlJob>>& jobs, const ReadPoint& point);
   void run_read(SqlJob& job, sql::Reader& reader, bool pinned, const ReadPoint& point);
-  std::string plan_of(const std::string& sql) const;
   std::optional<sql::Access> classify_inline(const pb::Request& request, int net_thread);
   void classify_then_run(const std::shared_ptr<SqlJob>& job);
   void run_classified(const std::shared_ptr<SqlJob>& job, bool only_reads);

@@ -1,4 +1,5 @@
 // Runs the store's reads: what each level waits for, and on which connection and thread they run.
+#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -27,10 +28,22 @@ sql::Counters counters_of(const SqlJob& job) { return command::counters_in(job.r
 class JobCancellation final : public sql::Cancellation {
  public:
   explicit JobCancellation(SqlJob& job) : job_(job) {}
-  bool canceled() const override { return job_.reports_to()->canceled() || job_.canceled(); }
+  bool canceled() const override {
+    if (++polls_ == kPollsPerCheck) check_ = job_.revocation();
+    if (polls_ % kPollsPerCheck == 0 && check_ && check_()) {
+      revoked_ = true;
+      job_.reports_to()->cancel(command::Progress::kAll);
+    }
+    return job_.reports_to()->canceled() || job_.canceled();
+  }
+  bool revoked() const { return revoked_; }
 
  private:
+  static constexpr std::uint64_t kPollsPerCheck = 128;  // about a millisecond, because the check takes a shared mutex
   SqlJob& job_;
+  mutable std::function<bool()> check_;
+  mutable std::uint64_t polls_ = 0;
+  mutable bool revoked_ = false;
 };
 
 }  // namespace
@@ -64,10 +77,11 @@ void Store::classify_then_run(const std::shared_ptr<SqlJob>& job) {
   const std::optional<sql::Access> access = classify_inline(job->request, job->net_thread);
   if (access) return run_classified(job, *access == sql::Access::Reads);
   list(*job, Waits::Connection, true);  // it may be a write
-  const Result<> queued = connections_->pool().submit([this, job](sql::Reader* reader, const Error* error) {
+  const auto classify = [this, job](sql::Reader* reader, const Error* error) {
     if (error != nullptr) return not_opened(*job, *error);
     run_classified(job, reader->classify(job->request) == sql::Access::Reads);
-  });
+  };
+  const Result<> queued = connections_->pool().submit(classify, job->user);
   if (!queued) job->finish(fail(queued.error()));
 }
 
@@ -181,25 +195,30 @@ void Store::run_read(SqlJob& job, sql::Reader& reader, bool pinned, const ReadPo
   const sql::Counters counters = point.counters && !job.request.has_session() ? *point.counters : counters_of(job);
   command::Outcome outcome;
   job.progress_.begin(0, outcome, clock_.now());
-  (void)reader.run(
-      job.request, outcome,
-      {.cancellation = &cancellation, .keep_transaction = pinned, .counters = counters, .progress = &job.progress_});
+  (void)reader.run(job.request, outcome,
+                   {.cancellation = &cancellation,
+                    .keep_transaction = pinned,
+                    .counters = counters,
+                    .progress = &job.progress_,
+                    .time_limit = job.time_limit()});
   const SteadyTime now = clock_.now();
   job.progress_.end(outcome, now);
   outcome.raft_index = point.index.value;
   outcome.elapsed = now - job.begun;
   note_time(job, outcome.elapsed, pinned ? &read_times_.strong_reads : &read_times_.pool_reads, pinned ? "log" : "pool",
             outcome);
+  if (cancellation.revoked()) return job.finish(fail(Errc::Unauthorized));
   answer_read(job, std::move(outcome), point.term);
 }
 
 void Store::read_in_pool(const std::shared_ptr<SqlJob>& job, const ReadPoint& point) {
   list(*job, Waits::Connection);
   const auto submit = [this, job, point] {
-    const Result<> queued = connections_->pool().submit([this, job, point](sql::Reader* reader, const Error* error) {
+    const auto read = [this, job, point](sql::Reader* reader, const Error* error) {
       if (error != nullptr) return not_opened(*job, *error);
       run_read(*job, *reader, false, point);
-    });
+    };
+    const Result<> queued = connections_->pool().submit(read, job->user);
     if (!queued) job->finish(fail(queued.error()));
   };
   transaction::WalLimit& wal_limit = transactions_->wal_limit();
@@ -211,11 +230,16 @@ void Store::read_in_pool(const std::shared_ptr<SqlJob>& job, const ReadPoint& po
 // themselves run elsewhere.
 void Store::strong_reads(Index index, std::span<executor::StrongRead> reads) {
   const ReadPoint point{.index = index, .counters = reads.front().counters};
-  std::vector<std::shared_ptr<SqlJob>> jobs;
+  std::map<std::string, std::vector<std::shared_ptr<SqlJob>>> by_user;  // so that none waits for another's reads
   for (executor::StrongRead& read : reads) {
-    jobs.push_back(std::static_pointer_cast<SqlJob>(read.waiter));
-    list(*jobs.back(), Waits::Connection);
+    const auto job = std::static_pointer_cast<SqlJob>(read.waiter);
+    by_user[job->user].push_back(job);
+    list(*job, Waits::Connection);
   }
+  for (const auto& [user, jobs] : by_user) read_pinned(jobs, point);
+}
+
+void Store::read_pinned(const std::vector<std::shared_ptr<SqlJob>>& jobs, const ReadPoint& point) {
   if (!transactions_->wal_limit().admits(transaction::WalLimit::Reader::Other)) {
     // They wait for the WAL's restart, and see a state at least as new.
     for (const auto& job : jobs) read_in_pool(job, point);
@@ -224,7 +248,7 @@ void Store::strong_reads(Index index, std::span<executor::StrongRead> reads) {
   const auto fail_all = [&](const Error& error) {
     for (const auto& job : jobs) job->finish(fail(error));
   };
-  Result<sql::PinnedRead> pinned = connections_->pool().pin();
+  Result<sql::PinnedRead> pinned = connections_->pool().pin_for(jobs.front()->user);
   if (!pinned) return fail_all(pinned.error());
   auto shared = std::make_shared<sql::PinnedRead>(*std::move(pinned));
   const Result<> queued = connections_->pool().submit_pinned(

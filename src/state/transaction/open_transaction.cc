@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/go_text.h"
 #include "base/assert.h"
 #include "base/digest.h"
 #include "base/random_bytes.h"
@@ -198,6 +199,12 @@ std::optional<Error> OpenTransaction::admit(const std::shared_ptr<TransactionCal
   if (call->options.step != 0) last_step_ = call->options.step;
   if (!call->request.statements().empty())
     last_sql_.assign(call->request.statements().rbegin()->sql(), 0, sql::Statements::kRawBytes);
+  if (latest_turn_.expired()) locking_sql_.clear();
+  for (const pb::Statement& statement : call->request.statements()) {
+    if (locking_sql_.size() >= 2 * sql::Statements::kTextBytes) break;
+    const std::string_view text = std::string_view(statement.sql()).substr(0, 2 * sql::Statements::kTextBytes);
+    if (!statement.has_setting()) locking_sql_.append(text.substr(0, text.find('\0'))) += '\0';
+  }
   return std::nullopt;
 }
 
@@ -348,7 +355,7 @@ bool OpenTransaction::report_rejection() {
 
 bool OpenTransaction::lock() {
   if (const std::optional<Error> refusal = ground_.refuses_writes()) return machine_.refused(*refusal), true;
-  if (row_locks_ && !ground_.slots.take(this)) return wait_for_slot();
+  if (row_locks_ && !ground_.slots.take(this, user_)) return wait_for_slot();
   if (workspace_.reader()) return wait([this] { queue_for_lock(); });
   // It waits for the WAL now rather than with the write lock, which the open transactions may need in order to end.
   return wait([this] {
@@ -462,17 +469,17 @@ bool OpenTransaction::misses_abandoned_write() {
 
 bool OpenTransaction::wait_for_slot() {
   return wait([this] {
-    if (ground_.slots.take(this, [self = shared_from_this()] { self->wake(); })) return wake();
+    if (ground_.slots.take(this, user_, [self = shared_from_this()] { self->wake(); })) return wake();
     if (is_aborted()) ground_.slots.release(this);
   });
 }
 
 // The holder of the write lock is never refused or delayed, because others may need it to end.
 bool OpenTransaction::pin() {
-  if (!machine_.has_lock() && !ground_.slots.take(this)) return wait_for_slot();
+  if (!machine_.has_lock() && !ground_.slots.take(this, user_)) return wait_for_slot();
   if (!workspace_.reserve_connections(machine_.mode()) && !machine_.has_lock()) return abort(overloaded(kNoMemory));
   if (thread_ == Thread::Network && ground_.wal_limit.admits(WalLimit::Reader::Transaction)) {
-    if (Result<sql::PinnedRead> pinned = ground_.pool.pin()) {
+    if (Result<sql::PinnedRead> pinned = ground_.pool.pin_for(user_)) {
       workspace_.set_reader(std::make_shared<sql::PinnedRead>(*std::move(pinned)));
       reads_ = true;
       return machine_.pinned(), true;
@@ -496,7 +503,8 @@ void OpenTransaction::take_connection() {
         self->reads_ = true;
         self->machine_.pinned();
         self->go_on();
-      });
+      },
+      user_);
   if (!queued) report_abort(queued.error());
 }
 
@@ -915,8 +923,13 @@ SteadyTime OpenTransaction::check(SteadyTime now) {
   if (row_wait_until_.load() <= now) ground_.row_locks.table().cancel_wait(row_locks_->owner());
   std::unique_lock lock(mutex_);
   const bool is_gone = queues_ && call_ && life_ == Life::Open && call_->canceled();
+  const std::chrono::milliseconds limit = call_ ? call_->time_limit : std::chrono::milliseconds(0);
+  const bool is_late = limit.count() > 0 && now - call_->progress.running_since().value_or(now) > limit;
   lock.unlock();
   if (is_gone) end(disconnected());
+  if (is_late)
+    end({Errc::TransactionTimeout,
+         "the transaction was rolled back: a statement exceeded the user's time limit of " + go_duration_text(limit)});
   return until;
 }
 
@@ -965,6 +978,7 @@ TransactionFacts OpenTransaction::facts() const {
   facts.blocked_by = ground_.row_locks.table().blockers(facts.row_owner);
   const std::lock_guard lock(mutex_);
   facts.sql = last_sql_;
+  facts.locking_sql = locking_sql_;
   if (call_) {
     const auto& statements = call_->request.statements();
     int at = call_->progress.statement();

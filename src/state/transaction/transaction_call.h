@@ -39,6 +39,7 @@ class TransactionCall {
   RaftId relay;             // the node without a copy that has passed it to `via`; 0: none
   std::string user;
   std::function<bool()> revoked;  // true once the caller has lost the access that this request needs; may be null
+  std::chrono::milliseconds time_limit{0};  // of the user, for each statement; 0: none
   SteadyTime begun;
   command::Options options;
   command::Counters counters;  // in: with which it begins; out: after the last statement

@@ -204,7 +204,7 @@ void Transactions::open(const std::shared_ptr<TransactionCall>& call, const std:
       refusal = Error{Errc::NotOpen, {}};
     else if (!pause_.expired())
       refusal = Error{Errc::TransferInProgress, {}};
-    else if (!transaction->queues() && !ground_.slots.take(transaction.get()))
+    else if (!transaction->queues() && !ground_.slots.take(transaction.get(), call->user))
       refusal = overloaded("too many transactions are open; retry later");
     else
       is_new = !ended_.contains(key) && open_.emplace(key, transaction).second;
