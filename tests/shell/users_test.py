@@ -69,6 +69,10 @@ def test_a_refused_command_changes_nothing():
             (".user add eve query --database", "needs a value"),
             (".user add eve query --password hush", "cannot be chosen"),
             (".user add eve read@main:orders,items", "items"),
+            (".user add eve query --expires soon", "expires"),
+            (".user add eve query --time-limit 30", "duration"),
+            (".user alter eve --time-limit 1s", "no such user"),
+            (".user drop app --time-limit 1s", "usage"),
             (".user drop eve", "eve"),
             (".user drop app eve", "usage"),
             (".user drop admin", "administrator"),
@@ -94,13 +98,30 @@ def test_a_grant_for_something_that_does_not_exist_is_noted():
         assert "table ordrs does not exist" in shell("-e", ".grant eve read@shop:ordrs")
         assert "database shp does not exist" in shell("-e", ".grant eve query@shp")
         assert "database shpo does not exist" in shell("-e", ".user add bob query@shop --database shpo")
+        dropped = shell("-e", ".drop shop --force")
+        assert dropped.endswith(".grant bob query@shop\n.grant eve read@shop:Orders read@shop:ordrs\n"), dropped
+
+
+def test_a_password_that_the_cluster_would_ignore_is_reported():
+    with SecureCluster(1) as cluster:
+        node, profile = cluster.start().nodes[0], cluster.directory / "admin.toml"
+        token = fields(cluster.shell(*each(".user drop app", ".token create admin")))
+        profile.write_text(profile.read_text().replace(node.password("admin"), token["secret"]))
+        cluster.shell("-e", ".token revoke file:admin")
+        for name in ("admin", "app"):
+            cluster.init("-remove-user", name)
+        assert "new name" in cluster.init("-add-user", "admin", "-perms", "all")
+        cluster.init("-add-user", "app")
+        node.install()
+        node.wait_log("use another name, user=app")
+        cluster.shell("-e", ".users")
 
 
 def test_completion_confirmation_and_history():
     with SecureCluster(1) as cluster:
         node, profile = cluster.start().nodes[0], str(cluster.directory / "admin.toml")
         with Terminal(node.http, "--profile", profile, HOME=cluster.base) as terminal:
-            terminal.keys(".user a\t", "dd")
+            terminal.keys(".user ad\t", "d $")
             terminal.keys(" evelyn que\t", "ry")
             token = fields(terminal.keys("\n", "shown again.*> $"))
             terminal.keys(".revoke ev\t", "elyn")

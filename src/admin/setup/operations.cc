@@ -243,9 +243,11 @@ Result<Change> add_user(ClusterDirectory& directory, const std::string& name,
   RQ_TRY(std::string users, directory.read_users(nodes));
   RQ_TRY(std::string password, random_password());
   RQ_TRY(users, with_user(users, {.name = name, .password = password, .permissions = permissions}));
+  RQ_TRY(const std::string profile, directory.text_if_present("admin.toml"));
+  const bool has_token = profile.find("rqt_") != std::string::npos;  // the cluster may accept nothing else
   directory.put_users(nodes, users);
   directory.put("passwords/" + name, password + "\n");
-  if (name == "admin") RQ_CHECK(directory.update_if_present("admin.toml", login_values(name, password)));
+  if (name == "admin" && !has_token) RQ_CHECK(directory.update_if_present("admin.toml", login_values(name, password)));
   return Change{.nodes = std::move(nodes), .password = std::move(password)};
 }
 

@@ -2,12 +2,14 @@
 #include <algorithm>
 
 #include "base/database_name.h"
+#include "base/strings.h"
 #include "shell/confirm.h"
 #include "shell/database_mentions.h"
 #include "shell/database_options.h"
 #include "shell/effect.h"
 #include "shell/options.h"
 #include "shell/session.h"
+#include "shell/user_text.h"
 
 namespace rq::shell {
 namespace {
@@ -209,9 +211,16 @@ void Session::run_drop(const std::string& argument) {
     if (!confirm("The database " + name + " will be dropped on all nodes, with all its data.\n", name))
       return error("not confirmed; nothing was changed");
   }
+  const auto users = [this] {  // none without the permission `all`
+    const Result<web::Response> response = client_.send_to_cluster({.target = "access"});
+    return Json::parse(response ? response->body : "").value_or(Json());
+  };
+  const Json before = settings_.has_user ? users() : Json();
   if (!request_databases({.method = "DELETE", .target = "databases/" + name + (force ? "?force" : "")}, "databases"))
     return;
   print("Database " + name + " dropped.\n");
+  if (const auto removed = removed_grants(before, before.has("users") ? users() : Json(), name); !removed.empty())
+    note("its permissions were removed too; these commands would restore them:\n" + joined(removed, "\n"));
   if (name != client_.database()) return;
   reset_session();
   if (settings_.style == Style::Interactive) note("that was the current database; select another with .use NAME");

@@ -204,6 +204,9 @@ class Session {
   void run_schema(const std::string& argument);
   void run_show(const std::string& argument);
   void run_snapshot(const std::string& argument);
+  void run_erase(const std::string& argument);                                      // erase_command.cc
+  void note_unusable_grant(const std::string& database, const std::string& table);  // grant_warnings.cc
+  void note_wider_permissions(const std::vector<std::string>& held) const;
   void run_status(const std::string& argument);
   void run_stepdown(const std::string& argument);
   void run_tables(const std::string& argument);
@@ -218,6 +221,8 @@ class Session {
   void run_activity(const std::string& argument);
   void run_cancel(const std::string& argument);
   void run_top(const std::string& argument);
+  void run_slow(const std::string& argument);
+  void run_slowlog(const std::string& argument);
   // recovery_commands.cc
   void report_history_error(const web::Response& response, std::string_view permissions);
   void run_history(const std::string& argument);
@@ -246,11 +251,13 @@ class Session {
   void run_users(const std::string& argument);
   void run_user(const std::string& argument);
   void add_user(const std::string& name, const UserArguments& given);
+  void alter_user(const std::string& name, const std::string& time_limit);
   void drop_user(const std::string& name);
   void run_grant(const std::string& argument);
   void run_revoke(const std::string& argument);
   void change_permissions(const std::string& verb, const std::string& argument);
   void run_token(const std::string& argument);
+  void show_token(const Json& token, const std::string& user, const std::string& database);
   bool create_token(const std::string& user, const std::string& database, const UserArguments& given);
   std::vector<std::string> voter_addresses();
   std::vector<std::string> user_choices(std::span<const std::string> words);  // what can follow them

@@ -17,7 +17,8 @@ namespace rq::shell {
 namespace {
 
 constexpr std::string_view kUserUsage =
-    "usage: .user add NAME PERMISSION... [--database NAME] [--expires 90d], or .user drop NAME";
+    "usage: .user add NAME PERMISSION... [--database NAME] [--expires 90d] [--time-limit 30s], "
+    ".user alter NAME --time-limit 30s, or .user drop NAME";
 constexpr std::string_view kTokenUsage = "usage: .token create NAME [--expires 90d], or .token revoke ID";
 
 web::Request user_request(std::string method, const std::string& name, std::string body = {}) {
@@ -43,7 +44,7 @@ std::vector<std::string> permission_choices(const std::vector<std::string>& data
 }  // namespace
 
 std::optional<Json> Session::request_access(web::Request request, int* status) {
-  const bool changes = request.method != "GET";
+  const bool changes = request.method != "GET", is_post = request.method == "POST";
   const Result<web::Response> response = client_.send_to_cluster(std::move(request));
   if (!response) {
     error(response.error());
@@ -52,6 +53,9 @@ std::optional<Json> Session::request_access(web::Request request, int* status) {
     Result<Json> body = Json::parse(response->body);
     if (body && body->has("version")) return *std::move(body);
     error("the response is not that of an rqlite++ node; check the host and --prefix", 2);
+  } else if (response->status == 405 && status != nullptr && is_post) {
+    *status = response->status;  // the caller may try another method
+    return std::nullopt;
   } else if (response->status == 401) {
     error(settings_.has_user ? "unauthorized: the password is wrong, or the user lacks the permission all"
                              : unauthorized(),
@@ -96,6 +100,7 @@ void Session::note_missing_objects(const std::vector<std::string>& permissions, 
     if (!response) continue;
     if (lacks_database(response->body)) warn("the database " + name + " does not exist yet; .create makes it");
     if (response->body.find("no such table") != std::string::npos) warn("the table " + table + " does not exist yet");
+    if (name != object) note_unusable_grant(name, table);
   }
 }
 
@@ -113,29 +118,44 @@ void Session::run_user(const std::string& argument) {
   if (refused_in_transaction(".user")) return;
   const std::vector<std::string>& words = given->words;
   if (words.size() > 2 && equal_but_case(words[0], "add")) return add_user(words[1], *given);
-  if (words.size() == 2 && equal_but_case(words[0], "drop") && !given->database && !given->expires)
-    return drop_user(words[1]);
+  if (words.size() != 2 || given->database || given->expires) return error(kUserUsage);
+  if (equal_but_case(words[0], "drop") && !given->time_limit) return drop_user(words[1]);
+  if (equal_but_case(words[0], "alter") && given->time_limit) return alter_user(words[1], *given->time_limit);
   error(kUserUsage);
 }
 
 void Session::add_user(const std::string& name, const UserArguments& given) {
   const std::optional<Json> access = request_access({.target = "access"});
   if (!access) return;
+  if (name.find('/') != std::string::npos) return error("a user's name has no slash");  // NAME/tokens is another route
   if (find_user(*access, name) != nullptr)
     return error("user " + name + " already exists; use .grant, .revoke or .token create to change it");
   const std::vector<std::string> permissions = permission_list(std::span(given.words).subspan(2));
   const std::string database = given.database.value_or("");
-  const std::string body =
-      JsonObject().raw("perms", json_strings(permissions)).text_if_any("database", database).json();
+  JsonObject body;
+  body.raw("perms", json_strings(permissions)).text_if_any("database", database);
+  const web::Request without_token = user_request("PUT", name, body.json());
+  body.text_if_any("expires", given.expires.value_or("")).text_if_any("time_limit", given.time_limit.value_or(""));
   int status = 0;
-  const std::optional<Json> response = request_access(user_request("PUT", name, body), &status);
+  std::optional<Json> response = request_access(user_request("POST", name, body.json()), &status);
+  if (status == 405 && given.time_limit) return error("--time-limit needs all nodes to be upgraded", 2);
+  if (status == 405) response = request_access(without_token, &status);  // Release 5 needs two changes
   if (!response) return;
   if (status != 201)
     return error("user " + name + " was added meanwhile, and now has the permissions of this command; check .users");
   print("User " + name + " created.\n");
   note_missing_objects(permissions, database);
-  if (!create_token(name, database.empty() ? database_of_permissions(permissions) : database, given))
+  note_wider_permissions(permissions);
+  const std::string in_url = database.empty() ? database_of_permissions(permissions) : database;
+  if (response->has("secret")) return show_token(*response, name, in_url);
+  if (!create_token(name, in_url, given))
     note("the user exists, but you have no token for it; run .token create " + name);
+}
+
+void Session::alter_user(const std::string& name, const std::string& time_limit) {
+  const std::string body = JsonObject().text("time_limit", time_limit).json();
+  if (const auto response = request_access(user_request("PATCH", name, body)))
+    report_access_change(*response, "Time limit of " + name + ": " + (time_limit == "0" ? "none" : time_limit));
 }
 
 void Session::drop_user(const std::string& name) {
@@ -171,6 +191,7 @@ void Session::change_permissions(const std::string& verb, const std::string& arg
     if (verb == "grant") held.push_back(permission);
   }
   if (verb == "grant") note_missing_objects(named);
+  if (verb == "grant") note_wider_permissions(held);
   std::ranges::sort(held);
   report_access_change(*response, "Permissions of " + name + ": " + (held.empty() ? "none" : joined(held, " ")));
 }
@@ -179,7 +200,7 @@ void Session::run_token(const std::string& argument) {
   const Result<UserArguments> given = parse_user_arguments(command_words(argument));
   if (!given) return error(given.error().text() + "; " + std::string(kTokenUsage));
   const std::vector<std::string>& words = given->words;
-  if (words.size() != 2 || given->database) return error(kTokenUsage);
+  if (words.size() != 2 || given->database || given->time_limit) return error(kTokenUsage);
   if (refused_in_transaction(".token")) return;
   if (equal_but_case(words[0], "revoke") && !given->expires) {
     // Proxies log the paths of requests.
@@ -199,22 +220,25 @@ void Session::run_token(const std::string& argument) {
 }
 
 bool Session::create_token(const std::string& user, const std::string& database, const UserArguments& given) {
+  web::Request request = user_request("POST", user,
+                                      JsonObject().text_if_any("expires", given.expires.value_or("")).json());
+  request.target += "/tokens";
+  const std::optional<Json> token = request_access(std::move(request));
+  if (token) show_token(*token, user, database);
+  return token.has_value();
+}
+
+void Session::show_token(const Json& token, const std::string& user, const std::string& database) {
   web::DriverUrl url{.tls = client_.current().tls,
                      .user = user,
                      .hosts = voter_addresses(),
                      .database = database,
                      .ca_file = settings_.ca_file};
-  web::Request request = user_request("POST", user,
-                                      JsonObject().text_if_any("expires", given.expires.value_or("")).json());
-  request.target += "/tokens";
-  const std::optional<Json> token = request_access(std::move(request));
-  if (!token) return false;
-  url.secret = (*token)["secret"].text();
-  report_access_change(*token, "token:   " + (*token)["id"].text() + "\nsecret:  " + url.secret +
-                                   "\nexpires: " + (token->has("expires") ? (*token)["expires"].text() : "never") +
-                                   "\nurl:     " + url.text() +
-                                   "\nThe secret is this user's password. Save it now: it cannot be shown again.");
-  return true;
+  url.secret = token["secret"].text();
+  report_access_change(token, "token:   " + token["id"].text() + "\nsecret:  " + url.secret +
+                                  "\nexpires: " + (token.has("expires") ? token["expires"].text() : "never") +
+                                  "\nurl:     " + url.text() +
+                                  "\nThe secret is this user's password. Save it now: it cannot be shown again.");
 }
 
 std::vector<std::string> Session::voter_addresses() {
@@ -235,10 +259,10 @@ std::vector<std::string> Session::voter_addresses() {
 
 std::vector<std::string> Session::user_choices(std::span<const std::string> words) {
   const std::string command = lower_case(words[0]);
-  if (words.size() == 1 && command == ".user") return {"add", "drop"};
+  if (words.size() == 1 && command == ".user") return {"add", "alter", "drop"};
   if (words.size() == 1 && command == ".token") return {"create", "revoke"};
   if (words.back() == "--database") return database_names();
-  if (words.back() == "--expires" || command == ".users") return {};
+  if (words.back() == "--expires" || words.back() == "--time-limit" || command == ".users") return {};
   const bool has_verb = command == ".user" || command == ".token";
   const std::string action = has_verb ? command + " " + lower_case(words[1]) : command;
   const bool has_name = words.size() > (has_verb ? 2U : 1U);
@@ -246,6 +270,7 @@ std::vector<std::string> Session::user_choices(std::span<const std::string> word
   if (has_name && (action == ".user add" || action == ".grant")) out = permission_choices(database_names());
   if (has_name && action == ".user add") out.emplace_back("--database");
   if (has_name && (action == ".user add" || action == ".token create")) out.emplace_back("--expires");
+  if (has_name && (action == ".user add" || action == ".user alter")) out.emplace_back("--time-limit");
   if (has_name ? action != ".revoke" : action == ".user add") return out;
 
   const Result<web::Response> response = client_.look_at_cluster("access");

@@ -27,8 +27,11 @@ Result<UserArguments> parse_user_arguments(std::span<const std::string> words) {
     const std::string option = word.substr(0, word.find('='));
     const std::string_view name = trimmed(option, "-");
     if (name == "password") return fail(Errc::BadRequest, "a password cannot be chosen: the cluster generates a token");
-    if (name != "database" && name != "expires") return fail(Errc::BadRequest, "unknown option " + option);
-    std::optional<std::string>& value = name == "database" ? out.database : out.expires;
+    if (name != "database" && name != "expires" && name != "time-limit")
+      return fail(Errc::BadRequest, "unknown option " + option);
+    std::optional<std::string>& value = name == "database"  ? out.database
+                                        : name == "expires" ? out.expires
+                                                            : out.time_limit;
     if (value) return fail(Errc::BadRequest, option + " is given twice");
     if (option != word)
       value = word.substr(option.size() + 1);
@@ -79,17 +82,34 @@ const Json* find_user(const Json& access, std::string_view name) {
 }
 
 Rows user_rows(const Json& access) {
-  Rows rows{.columns = {"name", "source", "permissions", "database", "token", "created", "expires"}};
+  Rows rows{.columns = {"name", "source", "permissions", "database", "token", "created", "expires", "last_used",
+                        "time_limit"}};
   for (const Json& user : access["users"].elements()) {
     const auto add = [&](const Json& token, const std::string& expires) {
       rows.values.push_back({user["name"], user["source"], Json::string(joined(texts_of(user["perms"]), " ")),
                              Json::string(user["database"].text()), Json::string(token["id"].text()),
-                             Json::string(token["created"].text()), Json::string(expires)});
+                             Json::string(token["created"].text()), Json::string(expires),
+                             Json::string(token["last_used"].text()), Json::string(user["time_limit"].text())});
     };
     for (const Json& token : user["tokens"].elements()) add(token, expiry_of(token));
     if (user["tokens"].elements().empty()) add({}, "");
   }
   return rows;
+}
+
+std::vector<std::string> removed_grants(const Json& before, const Json& after, const std::string& database) {
+  std::vector<std::string> commands;
+  for (const Json& user : before["users"].elements()) {
+    const Json* const now = find_user(after, user["name"].text());
+    if (now == nullptr) continue;
+    const std::vector<std::string> kept = texts_of((*now)["perms"]);
+    std::string removed;
+    for (const std::string& one : texts_of(user["perms"]))
+      if (one.substr(0, one.find(':')).ends_with("@" + database) && std::ranges::count(kept, one) == 0)
+        removed += one.find_first_of(" '") == std::string::npos ? " " + one : " \"" + one + "\"";
+    if (!removed.empty()) commands.push_back(".grant " + user["name"].text() + removed);
+  }
+  return commands;
 }
 
 std::vector<std::string> nodes_in_doubt(const Json& access) {

@@ -15,7 +15,7 @@ namespace rq::shell {
 
 struct UserArguments {
   std::vector<std::string> words;  // all but the options
-  std::optional<std::string> database, expires;
+  std::optional<std::string> database, expires, time_limit;
 };
 // Errc::BadRequest for an unknown, repeated or empty option. The error never quotes a value.
 Result<UserArguments> parse_user_arguments(std::span<const std::string> words);
@@ -35,5 +35,7 @@ std::vector<std::string> texts_of(const Json& array);
 const Json* find_user(const Json& access, std::string_view name);
 Rows user_rows(const Json& access);                           // one for each token, and for each user without any
 std::vector<std::string> nodes_in_doubt(const Json& access);  // a sentence for each that may have other users
+// The .grant commands for the permissions that name the database in `before`, and that `after` lacks.
+std::vector<std::string> removed_grants(const Json& before, const Json& after, const std::string& database);
 
 }  // namespace rq::shell

@@ -235,8 +235,11 @@ Result<std::string> Init::add_user() {
   const std::vector<std::string_view> permissions = list_items(flags_.permissions, " \t");
   RQ_TRY(const setup::Change change,
          commit(setup::add_user(cluster_, name, {permissions.begin(), permissions.end()}), "-add-user " + name));
-  return "Added the user " + name + ". " + install_all(change.nodes) + "The password is in " +
-         path("passwords/" + name) + ", and in this URL:\n" + url(change, name, database_for(permissions));
+  return "Added the user " + name + ". " + install_all(change.nodes) +
+         "If the shell has ever added or dropped this name, or revoked its password, the cluster ignores the entry.\n" +
+         (name == "admin" ? "Use a new name in that case. If admin.toml has a token, it is unchanged.\n" : "") +
+         "The password is in " + path("passwords/" + name) + ", and in this URL:\n" +
+         url(change, name, database_for(permissions));
 }
 
 Result<std::string> Init::remove_user() {
