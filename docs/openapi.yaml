@@ -719,6 +719,33 @@ paths:
         "409": {$ref: "#/components/responses/UsersConflict"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /access/users/{name}:
+    post:
+      operationId: addUser
+      summary: Create a user with its first token
+      tags: [users]
+      x-permissions: [[all]]
+      parameters:
+        - {name: name, in: path, required: true, schema: {type: string}}
+        - $ref: "#/components/parameters/pretty"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [perms]
+              properties:
+                perms: {type: array, items: {type: string}}
+                database: {type: string}
+                expires: {type: string, examples: [90d]}
+                time_limit: {type: string, examples: [30s]}
+      responses:
+        "201": {$ref: "#/components/responses/UsersChanged"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/UsersConflict"}
+        "503": {$ref: "#/components/responses/Unavailable"}
     put:
       operationId: putUser
       summary: Create a user, or replace its permissions
@@ -747,7 +774,7 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
     patch:
       operationId: changeUser
-      summary: Grant or revoke permissions
+      summary: Grant or revoke permissions, or set the time limit
       tags: [users]
       x-permissions: [[all]]
       parameters:
@@ -762,6 +789,7 @@ paths:
               properties:
                 grant: {type: array, items: {type: string}}
                 revoke: {type: array, items: {type: string}}
+                time_limit: {type: string, examples: [30s, "0"]}
       responses:
         "200": {$ref: "#/components/responses/UsersChanged"}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -944,6 +972,46 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "500": {$ref: "#/components/responses/Failed"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /db/erase/responses:
+    post:
+      operationId: eraseResponses
+      summary: Remove rows and error messages from the idempotency records
+      tags: [cluster]
+      x-permissions: [[execute, snapshot]]
+      responses:
+        "200":
+          description: The change is committed.
+          content:
+            application/json: {schema: {type: object}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /db/erase/files:
+    post:
+      operationId: eraseFiles
+      summary: Remove the entries up to min_index from the logs of this node
+      tags: [cluster]
+      x-permissions: [[execute, snapshot]]
+      parameters:
+        - $ref: "#/components/parameters/min_index"
+      responses:
+        "200":
+          description: The progress of this node.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node, copies]
+                properties:
+                  node: {type: string}
+                  copies: {type: array, items: {type: string}, description: Paths of earlier copies that remain.}
+                  waiting: {type: string, description: Why the request must be repeated after another write.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /reap:
     post:
       operationId: reap
@@ -1032,6 +1100,87 @@ paths:
             application/json: {schema: {$ref: "#/components/schemas/TopStatements"}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/ActivityError"}
+  /activity/slow:
+    get:
+      operationId: explainPeriod
+      summary: Explain what was slow in a past period
+      tags: [activity]
+      x-permissions: [[status]]
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+        - name: from
+          in: query
+          description: The start in Unix milliseconds. The default is an hour before the end.
+          schema: {type: integer}
+        - name: to
+          in: query
+          description: The end in Unix milliseconds. The default is now.
+          schema: {type: integer}
+      responses:
+        "200":
+          description: The causes, worst first. docs/reference/slow-periods.md explains them.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [from, to, causes, disks, nodes]
+                properties:
+                  from: {type: integer}
+                  to: {type: integer}
+                  causes:
+                    type: array
+                    items:
+                      type: object
+                      required: [kind, cost_us, summary, nodes, first, last, statements]
+                      properties:
+                        kind: {type: string}
+                        cost_us: {type: integer}
+                        summary: {type: string}
+                        advice: {type: string}
+                        user: {type: string}
+                        nodes: {type: array, items: {type: string}}
+                        first: {type: integer}
+                        last: {type: integer}
+                        statements: {type: array, items: {type: string}}
+                        plan: {type: string}
+                  disks:
+                    type: array
+                    items:
+                      type: object
+                      properties: {node: {type: string}, syncs: {type: integer}, total_us: {type: integer}}
+                  nodes: {type: array, items: {$ref: "#/components/schemas/ActivityNode"}}
+        "400": {$ref: "#/components/responses/ActivityError"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/ActivityError"}
+  /activity/slow-log:
+    post:
+      operationId: setSlowLog
+      summary: Set the threshold of the slow query log on all nodes
+      tags: [activity]
+      x-permissions: [[status, execute]]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [threshold]
+              properties:
+                threshold: {type: string, description: A duration such as 100ms. 0 disables the log.}
+      responses:
+        "200":
+          description: Each node without an error uses the threshold until it restarts.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [nodes]
+                properties:
+                  nodes: {type: array, items: {$ref: "#/components/schemas/ActivityNode"}}
+        "400": {$ref: "#/components/responses/ActivityError"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "503": {$ref: "#/components/responses/ActivityError"}
   /activity/cancel:
     post:
@@ -1700,6 +1849,7 @@ components:
                     source: {type: string, enum: [cluster, file]}
                     perms: {type: array, items: {type: string}}
                     database: {type: string}
+                    time_limit: {type: string}
                     tokens:
                       type: array
                       items:
@@ -1710,6 +1860,7 @@ components:
                           created: {type: string, format: date-time}
                           expires: {type: string, format: date-time}
                           expired: {type: boolean}
+                          last_used: {type: string, format: date-time}
     UsersChanged:
       description: The change is committed. `id`, `secret` and `expires` describe a new token.
       content:
