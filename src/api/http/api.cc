@@ -13,6 +13,7 @@
 #include "base/letters.h"
 #include "base/json_writer.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "command/transaction.h"
 #include "http/api_answers.h"
 #include "http/dry_run.h"
@@ -55,9 +56,16 @@ Credentials credentials_of(std::string_view authorization) {
 
 // `session` is set if they come from the console's cookie.
 Credentials credentials_of(const Api& api, const Request& request, std::optional<SessionCookie>& session) {
-  if (!request.authorization.empty()) return credentials_of(request.authorization);
-  session = request.cookies.empty() ? std::nullopt : session_of(request.cookies, api.cookie_name());
-  return session ? Credentials{session->username, session->token} : Credentials();
+  const bool by_cookie = request.authorization.empty() && !request.cookies.empty();
+  session = by_cookie ? session_of(request.cookies, api.cookie_name()) : std::nullopt;
+  Credentials user = session ? Credentials{session->username, session->token} : credentials_of(request.authorization);
+  user.address = request.address();
+  return user;
+}
+
+// For credentials that were checked a moment ago.
+auth::Caller caller_of(auth::Authority& authority, const Credentials& user) {
+  return authority.identify(user.username, user.password).value_or(authority.anybody());
 }
 
 ReadyQuery ready_query(const Parameters& given) {
@@ -104,7 +112,7 @@ void Api::add_own_routes() {
        {.only_asks = true, .has_levels = true, .packs = true, .any_thread = true}});
   add({"/db/request", Prefix, {"POST"}, {"query", "execute"}, by<&Api::request>(),
        {.has_levels = true, .packs = true, .any_thread = true}});
-  add({"/db/backup", Prefix, {"GET"}, {"backup"}, by<&Api::backup>(), {.typed = false}});
+  add({"/db/backup", Prefix, {"GET"}, {"backup"}, by<&Api::backup>(), {.typed = false, .downloads = true}});
   add({"/db/load", Prefix, {"POST"}, {"load"}, nullptr, {.opener = by<&Api::load>(), .typed = false}});
   add({"/boot", Exact, {"POST"}, {"load"}, nullptr, {.opener = by<&Api::boot>(), .typed = false}});
   add({"/db/proof", Exact, {"GET", "POST"}, {"status"}, by<&Api::proof>()});
@@ -116,7 +124,7 @@ void Api::add_own_routes() {
   add({"/readyz", Prefix, {"GET"}, {"ready"}, by<&Api::ready>()});
   // libsql-server's names for /readyz and /db/backup?fmt=sql.
   add({"/health", Exact, {"GET", "HEAD"}, {"ready"}, by<&Api::health>(), {.typed = false}});
-  add({"/dump", Exact, {"GET"}, {"backup"}, by<&Api::dump>(), {.typed = false}});
+  add({"/dump", Exact, {"GET"}, {"backup"}, by<&Api::dump>(), {.typed = false, .downloads = true}});
 }
 
 Api::Api(ApiOptions options, Backend& backend, Clock& clock, Metrics& metrics)
@@ -206,6 +214,7 @@ void Api::respond(Exchange& exchange, int status, std::string_view type, std::st
                   std::string_view extra) const {
   if (exchange.stats != nullptr) exchange.stats->answered(status, clock_.now() - exchange.begun);
   std::string headers = headers_for(exchange, type, extra);
+  if (status == 401 || status == 403) headers += note_refusal(exchange);
   if (status >= 400 && exchange.effect) headers += effect_headers(*exchange.effect);
   exchange.respond({.status = status, .headers = std::move(headers), .body = std::move(body)});
 }
@@ -298,6 +307,7 @@ std::optional<bool> Api::permitted_now(const Call& call, const Route& route) con
   const std::optional<auth::Caller> caller = options_.authority->identify(call.credentials.username,
                                                                           call.credentials.password);
   if (!caller) return std::nullopt;
+  log::audit_login({caller->name(), caller->token_id(), call.credentials.address});
   return permitted(*caller, route);
 }
 
@@ -306,6 +316,7 @@ void Api::permitted_later(const Call& call, const Route& route, Identified done)
   const auto identified = [this, exchange = call.exchange, &route,
                            done = std::move(done)](const Result<auth::Caller>& caller) {
     if (!caller) return respond_error(*exchange, 503, caller.error().text());
+    log::audit_login({caller->name(), caller->token_id(), exchange->request.address()});
     exchange->on_net_thread([done, may = permitted(*caller, route)] { done(may); });
   };
   options_.authority->identify(call.credentials.username, call.credentials.password, identified);
@@ -442,6 +453,8 @@ bool Api::enter(const Call& call, const Route& route, bool may) {
   if (!may) return refuse(401, "unauthorized");
   if (route.methods.empty()) return true;
   if (std::ranges::find(route.methods, request.method) == route.methods.end()) return refuse(405, "method not allowed");
+  if (route.traits.downloads)
+    audit(log::Audited::Download, "requested a download of " + json_string(route.path), call.credentials);
   // GET changes nothing here, nor do questions in a body.
   if (request.method == "GET" || request.method == "HEAD" || route.traits.only_asks) return true;
   if (is_foreign(call, route)) return refuse(403, kForeignPage);
@@ -452,15 +465,43 @@ bool Api::enter(const Call& call, const Route& route, bool may) {
     return respond_error(exchange, 403, kNoCsrfToken), false;
   if (std::ranges::any_of(route.permissions, [](std::string_view name) { return name == "load" || name == "remove"; }))
     audit(call);
+  else if (std::ranges::count(route.permissions, "all") != 0)  // the rest of the path may be a secret
+    audit(log::Audited::Change, "requested " + request.method + " " + json_string(route.path), call.credentials);
   return true;
 }
 
 void Api::audit(const Call& call) const {
+  audit(log::Audited::Change, "requested " + call.exchange->request.method + " " + json_string(call.target.path),
+        call.credentials);
+}
+
+void Api::audit(log::Audited kind, std::string_view action, const Credentials& user) const {
   if (options_.authority == nullptr) return;
-  const auto caller = options_.authority->identify(call.credentials.username, call.credentials.password);
-  if (!caller) return;
-  log::info("audit", "requested " + call.exchange->request.method + " " + json_string(call.target.path) +
-                         ", user=" + json_string(caller->name()) + " token=" + caller->token_id());
+  const auth::Caller caller = caller_of(*options_.authority, user);
+  const log::InScope scope(options_.database == kMainDatabase ? log::Scope() : log::Scope::of(options_.database));
+  const bool exists = caller.users().find(user.username) != nullptr;
+  const std::string_view name = kind == log::Audited::Rejection && exists ? user.username : caller.name();
+  log::audit(kind, action, {name, caller.token_id(), user.address});
+}
+
+void Api::audit_refusal(const Credentials& user, std::string_view path) const {
+  if (options_.authority == nullptr) return;
+  if (user.username.empty() || !caller_of(*options_.authority, user).name().empty())
+    return audit(log::Audited::Denial, "denied " + json_string(path), user);
+  audit(log::Audited::Rejection, "rejected the credentials at " + json_string(path), user);
+}
+
+// Returns a header by which the shell knows to use a session, if the user has table grants. The path is that of the
+// route, because the request's own may contain a secret.
+std::string Api::note_refusal(const Exchange& exchange) const {
+  if (options_.authority == nullptr || exchange.stats == nullptr) return {};
+  const std::string& path = exchange.stats->endpoint;
+  const Credentials user = claimed_credentials(exchange.request);
+  if (const Entry* const entry = find(path); entry == nullptr || !entry->route.traits.logs_in)
+    audit_refusal(user, path);
+  if (path != "/db/request") return {};
+  const auth::Caller caller = caller_of(*options_.authority, user);
+  return caller.may(auth::kRead) && !caller.may("query") ? "X-Rqlite-Cause: table-grants\r\n" : "";
 }
 
 bool Api::has_session(const Call& call) const {

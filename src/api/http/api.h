@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "auth/authority.h"
+#include "base/audit_log.h"
 #include "base/clock.h"
 #include "base/database_name.h"
 #include "base/json_tree.h"
@@ -82,6 +83,9 @@ class Api final : public Service {
   void identify(Call& call, const std::function<void(Call&, const May&)>& done) const;
   // Logs who has sent this authorized request. Routes that need `load` or `remove` do so by themselves.
   void audit(const Call& call) const;
+  // Logs that `user` was refused at `path`. Responses with status 401 or 403 do so by themselves, except for a login.
+  void audit_refusal(const Credentials& user, std::string_view path) const;
+  void audit(log::Audited kind, std::string_view action, const Credentials& user) const;
   // What GET `target` answers, for a part that passes it on: whoever calls this has checked who may see it. Any thread;
   // `done` is called once, on any.
   void show(const std::string& target, std::function<void(int status, std::string body)> done) const;
@@ -142,6 +146,7 @@ class Api final : public Service {
   bool is_foreign(const Call& call, const Route& route);
   bool has_session(const Call& call) const;
   std::string headers_for(const Exchange& exchange, std::string_view type, std::string_view extra = {}) const;
+  std::string note_refusal(const Exchange& exchange) const;
   std::string effect_headers(WriteEffect effect) const;
   void respond_empty(Exchange& exchange, int status, bool json) const;
   void respond(Exchange& exchange, TextReply&& reply, std::string_view raw_path, std::string_view raw_query) const;

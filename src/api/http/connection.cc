@@ -21,6 +21,12 @@ namespace rq::http {
 namespace {
 constexpr std::size_t kDrained = 64u << 20;  // of what a refused client still sends
 constexpr auto kParting = std::chrono::seconds(2);
+
+// A socket that listens on both protocols reports IPv4 clients as ::ffff:A.B.C.D.
+std::string address_text(const net::ip::address& address) {
+  if (!address.is_v6() || !address.to_v6().is_v4_mapped()) return address.to_string();
+  return net::ip::make_address_v4(net::ip::v4_mapped, address.to_v6()).to_string();
+}
 }  // namespace
 
 // ---- exchange
@@ -93,6 +99,8 @@ void Http1Connection::start() {
   stream_.socket().set_option(Tcp::no_delay(true), ignored);
   stream_.socket().non_blocking(true, ignored);
   notice_silent_ends(stream_.socket().native_handle());
+  if (const Tcp::endpoint remote = stream_.socket().remote_endpoint(ignored); !ignored)
+    address_ = std::make_shared<const std::string>(address_text(remote.address()));
   if (stream_.handshaking()) {
     handshake_ = owner_.handshaking.insert(owner_.handshaking.end(), this);
     if (owner_.handshaking.size() > limits_.handshakes) owner_.handshaking.front()->shared_from_this()->close();

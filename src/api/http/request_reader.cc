@@ -132,6 +132,7 @@ bool RequestReader::open_request() {
   exchange->keep_alive = parser_->keep_alive() && owner_.server.accepts();
   exchange->http10 = !parser_->http11();
   exchange->request = std::move(parser_->request());
+  exchange->request.client = connection_.address();
   exchange->head = exchange->request.method == "HEAD";
   // What follows a WebSocket handshake is not HTTP.
   if (exchange->request.websocket && exchange->request.method == "GET") exchange->keep_alive = false;

@@ -45,6 +45,7 @@ struct RouteTraits {
   bool logs_in = false;     // does nothing without the password in its body
   bool any = false;         // one of the permissions is enough
   bool dry_run = false;     // the handler honors dry_run; otherwise a request with it is refused, unless it only reads
+  bool downloads = false;   // the audit log records each request
   // Takes only WebSocket handshakes, which no other route gets. The handler checks the permissions, against a token in
   // the first message; headers and cookies do not authenticate.
   bool web_socket = false;

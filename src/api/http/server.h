@@ -73,6 +73,7 @@ struct Request {
     static const RareHeaders none;
     return rare_headers ? *rare_headers : none;
   }
+  std::string address() const { return client ? *client : std::string(); }  // the IP address of the client
   RareHeaders& mutable_rare() {
     if (!rare_headers) rare_headers = std::make_shared<RareHeaders>();
     return *rare_headers;
@@ -90,6 +91,7 @@ struct Request {
   bool proxied = false;                       // it has Forwarded or X-Forwarded-For
   bool owns_connection = false;               // Keep-Alive: rqlite-session, which HTTP proxies remove
   std::shared_ptr<RareHeaders> rare_headers;  // may be null
+  std::shared_ptr<const std::string> client;  // address(), which the requests of a connection share
 };
 
 struct Response {

@@ -160,6 +160,7 @@ class Http1Connection final : public std::enable_shared_from_this<Http1Connectio
   bool idle() const { return upgraded_ ? upgraded_->idle() : parting_ || (!busy() && !reader_.in_request()); }
   SteadyTime last_read() const { return reader_.last_read(); }
   NetThread& owner() { return owner_; }
+  const std::shared_ptr<const std::string>& address() const { return address_; }
 
   // What the halves asked for is done.
   void on_read(const error_code& error, std::size_t size);
@@ -191,6 +192,7 @@ class Http1Connection final : public std::enable_shared_from_this<Http1Connectio
   AnswerWriter writer_{*this, owner_, stream_};
   std::shared_ptr<UpgradedConnection> upgraded_;  // refers back to this object; close() breaks the cycle
   std::function<void()> on_disconnect_;
+  std::shared_ptr<const std::string> address_;  // Request::client
   bool has_responded_ = false;
   bool closed_ = false;
   bool parsing_ = false;  // answers that come meanwhile are sent afterwards, together

@@ -8,7 +8,7 @@ void fill(wire::RequestHead& out, const http::Request& request) {
   // A structured binding stops compiling when a field is added, which would otherwise be lost on the way.
   const auto& [method, target, body, host, content_type, content_encoding, authorization, accept, accept_encoding,
                origin, min_index, idempotency_key, last_event_id, fetch_site, cookies, csrf_token, by_console,
-               has_content_length, websocket, proxied, owns_connection, rare_headers] = request;
+               has_content_length, websocket, proxied, owns_connection, rare_headers, client] = request;
   out.set_method(method);
   out.set_target(target);
   out.set_host(host);
@@ -28,6 +28,7 @@ void fill(wire::RequestHead& out, const http::Request& request) {
   out.set_has_content_length(has_content_length);
   out.set_websocket(websocket);
   out.set_proxied(proxied);
+  out.set_client_address(request.address());
   out.set_uptime_ms(static_cast<std::uint64_t>(uptime().count()));
   if (!rare_headers) return;
   const auto& [if_none_match, range, wanted_headers, websocket_key, websocket_version, websocket_protocols,
@@ -57,7 +58,8 @@ http::Request request_of(const wire::RequestHead& head) {
                     .by_console = head.by_console(),
                     .has_content_length = head.has_content_length(),
                     .websocket = head.websocket(),
-                    .proxied = head.proxied()};
+                    .proxied = head.proxied(),
+                    .client = std::make_shared<const std::string>(head.client_address())};
   if (head.has_origin()) out.origin = head.origin();
   if (head.has_min_index()) out.min_index = head.min_index();
   if (head.has_idempotency_key()) out.idempotency_key = head.idempotency_key();

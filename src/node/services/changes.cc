@@ -96,7 +96,8 @@ class Changes final : public Part {
 
   void start(const Surroundings& around) override {
     around_.emplace(around);
-    around.api.add({"/db/changes", http::Match::Exact, {"GET"}, {"query"}, [this](http::Call& call) { listen(call); }});
+    around.api.add({"/db/changes", http::Match::Exact, {"GET"}, {"query"}, [this](http::Call& call) { listen(call); },
+                    {.downloads = true}});
   }
 
   void status(JsonTree& tree) const override {

@@ -143,7 +143,8 @@ class Hrana final : public Part {
   void respond(const std::shared_ptr<http::Exchange>& exchange, hrana::Reply&& reply) const;
   bool admit(http::Exchange& exchange);
   void upgrade(http::Exchange& exchange);
-  void authenticate(const std::string& token, bool cross_site, std::function<void(Result<hrana::Identity>)> done) const;
+  void authenticate(const session::Credentials& credentials, bool cross_site,
+                    std::function<void(Result<hrana::Identity>)> done) const;
   void ask(http::Call& call, const Path& path);
   void ask_as(const http::Call& call, const Path& path, pb::Request::Kind kind);
   void pass_on(RaftId node, const hrana::Question& question, std::function<void(hrana::PassedOn&&)> done);
@@ -193,23 +194,29 @@ void Hrana::upgrade(http::Exchange& exchange) {
       .version = protocol->version,
       .net_thread = exchange.net_thread,
       .relay = exchange.request.rare().relay,
-      .authenticate = [this, cross_site = around_->api.is_cross_site(exchange.request)](
-                          const std::string& token, auto done) { authenticate(token, cross_site, std::move(done)); }};
+      .authenticate = [this, cross_site = around_->api.is_cross_site(exchange.request),
+                       address = exchange.request.address()](const std::string& token, auto done) {
+        session::Credentials credentials = http::credentials_of_token(token);
+        credentials.address = address;
+        authenticate(credentials, cross_site, std::move(done));
+      }};
   around_->api.accept_web_socket(exchange, {.subprotocol = std::string(protocol->name), .open = [context](auto socket) {
                                               return std::make_shared<hrana::Connection>(context, std::move(socket));
                                             }});
 }
 
-void Hrana::authenticate(const std::string& token, bool cross_site,
+void Hrana::authenticate(const session::Credentials& credentials, bool cross_site,
                          std::function<void(Result<hrana::Identity>)> done) const {
   auth::Authority* const authority = around_->api.authority();
   if (authority == nullptr) return done(hrana::Identity{});
-  const session::Credentials credentials = http::credentials_of_token(token);
-  const auto identified = [=, &metrics = around_->metrics, done = std::move(done)](const Result<auth::Caller>& caller) {
+  const auto identified = [=, &metrics = around_->metrics, &api = around_->api,
+                           done = std::move(done)](const Result<auth::Caller>& caller) {
     if (!caller) return done(tl::unexpected(caller.error()));
     // Another site's page was let in because it would need a token; the users file may have changed since.
     const bool permitted = may_use_sql(*caller) && !(cross_site && may_use_sql(authority->anybody()));
     metrics.counter("http", permitted ? "auth_ok" : "auth_fail").add();
+    log::audit_login({caller->name(), caller->token_id(), credentials.address});
+    if (!permitted) api.audit_refusal(credentials, "/");
     if (!permitted) return done(fail(Errc::Unauthorized));
     const pb::Request::Kind kind = session::widest_kind([&](std::string_view name) { return caller->may(name); });
     const auto keeps_permissions = [kind](const auth::Caller& now) { return database::may_run(now, kind); };
@@ -258,6 +265,7 @@ void Hrana::pass_on(RaftId node, const hrana::Question& question, std::function<
   if (address.empty()) return done({});
   pb::HranaRequest message;
   cluster::fill(*message.mutable_credentials(), question.caller.credentials);
+  message.mutable_credentials()->set_address(question.caller.credentials.address);
   message.set_form(static_cast<std::uint32_t>(question.form));
   message.set_version(static_cast<std::uint32_t>(question.caller.version));
   message.set_kind(static_cast<std::uint32_t>(question.caller.kind));
@@ -295,7 +303,8 @@ void Hrana::serve(pb::HranaRequest& message, const cluster::PeerDoor::Responder&
   hrana::Question question{.form = static_cast<Form>(message.form()),
                            .body = std::move(*message.mutable_body()),
                            .caller = {.credentials = {.username = message.credentials().username(),
-                                                      .password = message.credentials().password()},
+                                                      .password = message.credentials().password(),
+                                                      .address = message.credentials().address()},
                                       .kind = static_cast<pb::Request::Kind>(message.kind()),
                                       .net_thread = thread,
                                       .on_net_thread = on_net_thread,

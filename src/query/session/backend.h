@@ -23,6 +23,7 @@ namespace rq::session {
 
 struct Credentials {
   std::string username, password;  // both empty: none given
+  std::string address = {};        // of the client, for the audit log
 };
 
 // Where and how an operation may be carried out for its client.
@@ -128,6 +129,7 @@ class Backend {
   // Whether all members honor pb::Request::session. False during a rolling upgrade from apply rules 5 or earlier.
   virtual bool supports_sessions() const = 0;
   virtual bool has_row_locks() const { return false; }  // PRAGMA row_locks, as far as this node has applied the log
+  virtual bool may_read(const Credentials& /*user*/) { return false; }  // at least one table
 };
 
 }  // namespace rq::session

@@ -213,6 +213,7 @@ int rq_wrote_temporary(sqlite3* db);
 ** readable, and a shadow table counts as its virtual table. Null: no policy. Returns the previous one. */
 typedef struct rq_read_policy {
   int (*permits)(const void* context, const char* table, const char* module); /* module: null unless it is virtual */
+  void (*denied)(const void* context, const char* table);                     /* table: null if it is not about one */
   const void* context;
 } rq_read_policy;
 const rq_read_policy* rq_restrict_reads(const rq_read_policy* policy);

@@ -30,11 +30,30 @@ static const Table* table_of_instance(sqlite3* db, const VTable* instance) {
   return 0;
 }
 
+/* Whether a full-text table has no content table of its own. FTS5 accepts any prefix of an option's name. */
+static int lacks_content_table(const Table* table) {
+  int lacks = 0;
+  for (int i = 3; i < table->u.vtab.nArg; ++i) {
+    const char* option = table->u.vtab.azArg[i];
+    const char* value = strchr(option, '=');
+    if (!value) continue;
+    if (sqlite3StrNICmp(option, "contentless_u", 13) == 0 && strchr(value, '1')) return 0;
+    lacks |= sqlite3StrNICmp(option, "content", (int)strcspn(option, "= \t\r\n")) == 0;
+  }
+  return lacks;
+}
+
+/* SQLite decides by the name alone, although NAME_content can be an ordinary table. */
+static int is_shadow_of(sqlite3* db, Table* owner, const char* name) {
+  if (!sqlite3IsShadowTableOf(db, owner, name)) return 0;
+  return sqlite3StrICmp(name + strlen(owner->zName), "_content") != 0 || !lacks_content_table(owner);
+}
+
 /* The virtual table of a shadow table, or else the table itself. */
 static const Table* owner_of_table(sqlite3* db, const Table* table) {
   if (!table || !(table->tabFlags & TF_Shadow)) return table;
   for (const HashElem* one = sqliteHashFirst(&table->pSchema->tblHash); one; one = sqliteHashNext(one))
-    if (sqlite3IsShadowTableOf(db, sqliteHashData(one), table->zName)) return sqliteHashData(one);
+    if (is_shadow_of(db, sqliteHashData(one), table->zName)) return sqliteHashData(one);
   return table;
 }
 
@@ -62,6 +81,7 @@ static int check_read(Vdbe* vdbe, const Op* op) {
     sqlite3VdbeError(vdbe, "permission denied for table %s", table->zName);
   else
     return SQLITE_OK;
+  read_policy->denied(read_policy->context, table ? table->zName : 0);
   return SQLITE_PERM;
 }
 

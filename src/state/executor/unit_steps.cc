@@ -11,6 +11,7 @@
 #include "command/unit_parts.h"
 #include "executor/random.h"
 #include "executor/settings.h"
+#include "sql/statement_facts.h"
 
 namespace rq::executor {
 namespace {
@@ -110,6 +111,7 @@ void UnitSteps::reload_schema_if_due(Writer& writer) {
 void UnitSteps::compress_latest_if_full(const Writer& writer) {
   const bool is_full = latest_.statements_size() >= kStepsPerPart || latest_bytes_ >= kBytesPerPart;
   if (!is_full || apply_rules(writer.settings()) < kUnitParts) return;
+  if (!parts_change_schema_ && (sql::examine(latest_) & sql::kSchema) != 0) parts_change_schema_ = true;
   part_bytes_ += parts_.emplace_back(command::compress_part(latest_)).size();
   latest_ = pb::Request();
   latest_bytes_ = 0;
@@ -157,6 +159,7 @@ bool UnitSteps::changes_data() const {
 
 void UnitSteps::put_into(pb::Request& request) const {
   for (const std::string& part : parts_) request.mutable_unit()->add_parts(part);
+  if (parts_change_schema_) request.mutable_unit()->set_parts_change_schema(true);
   request.MergeFrom(latest_);
 }
 

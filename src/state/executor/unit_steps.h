@@ -79,6 +79,7 @@ class UnitSteps {
   pb::Request latest_;              // the steps after them, in the same form
   std::vector<bool> is_setting_;    // of all steps
   std::size_t part_bytes_ = 0, latest_bytes_ = 0;
+  bool parts_change_schema_ = false;  // also if that was rolled back to a savepoint
   std::vector<std::size_t> savepoints_;  // by place: how many steps there were
   enum class Schema : std::uint8_t { Untouched, Touched, ReloadDue, Reloaded } schema_ = Schema::Untouched;
   End end_ = End::None;

@@ -22,7 +22,7 @@ bool fits_into_logs(std::int64_t bytes, const executor::Room& room) {
 
 // The statements can contain data, so only `rqlited history log` shows them.
 void audit(const pb::Request& request, std::uint32_t facts) {
-  if ((facts & sql::kSchema) == 0 || !request.has_author()) return;
+  if (((facts & sql::kSchema) == 0 && !request.unit().parts_change_schema()) || !request.has_author()) return;
   log::info("audit", "requested a schema change, user=" + json_string(request.author().user()) +
                          " token=" + request.author().token_id());
 }
