@@ -6,7 +6,7 @@ import re
 
 from access_test import add_user, change
 from harness import COMMIT_SEED, run_tests
-from secure_cluster import SecureCluster
+from secure_cluster import SHELL, SecureCluster
 
 SCHEMA = """
 CREATE TABLE orders(id INTEGER PRIMARY KEY, card);
@@ -18,18 +18,21 @@ CREATE VIEW secret_view AS SELECT id, card FROM secret;
 CREATE VIRTUAL TABLE notes USING fts5(card);
 CREATE VIRTUAL TABLE diary USING fts5(card);
 CREATE VIRTUAL TABLE outside USING fts5(card, content=secret);
+CREATE TABLE posts_content(card);
+CREATE VIRTUAL TABLE posts USING fts5(card, content = 'posts_content');
 CREATE VIRTUAL TABLE words USING fts5vocab(diary, row);
 CREATE VIRTUAL TABLE pages USING dbstat;
 CREATE VIRTUAL TABLE boxes USING rtree(card, a, b);
 CREATE TRIGGER copy AFTER INSERT ON secret BEGIN
+  INSERT INTO posts_content VALUES(new.card);
   INSERT INTO keyed VALUES(new.card); INSERT INTO diary VALUES(new.card); INSERT INTO boxes VALUES(new.card, 1, 2); END;
 INSERT INTO orders VALUES(1, 1), (2, 2);
 INSERT INTO notes VALUES('tea');
 ANALYZE
 """
-GRANTS = [f"read@shop:{name}" for name in ("ORDERS", "notes", "outside", "secret_view", "pages", "words")]
+GRANTS = [f"read@shop:{name}" for name in ("ORDERS", "notes", "outside", "secret_view", "pages", "words", "posts")]
 OPEN = ["orders", "open_view", "notes", "(SELECT 2 card)", "(SELECT value card FROM json_each('[1,2]'))"]
-CLOSED = ["secret", 'main."SECRET"', "keyed", "secret_view", "diary", "diary('2')", "outside", "boxes"]
+CLOSED = ["secret", 'main."SECRET"', "keyed", "secret_view", "diary", "diary('2')", "outside", "boxes", "posts_content"]
 INDIRECT = "words pages dbstat sqlite_dbpage sqlite_sequence sqlite_stat1 diary_content diary_data boxes_rowid"
 PRAGMAS = "page_count freelist_count data_version integrity_check quick_check foreign_key_check"
 FORMS = [
@@ -47,6 +50,7 @@ PERMITTED = [
     "SELECT name FROM sqlite_master",
     "SELECT t.name, c.name FROM pragma_table_list t, pragma_table_info(t.name) c ORDER BY 1, 2",
     "PRAGMA table_info(secret)",
+    "SELECT * FROM pragma_user_version, pragma_encoding",
 ]
 PROBES = [
     *(f"SELECT count(*) FROM {name}" for name in INDIRECT.split()),
@@ -128,6 +132,38 @@ def test_grants_follow_names_and_open_no_other_route():
         assert denied("") == {False}
         for path in ("/db/changes", "/db/backup", "/dump", "/db/request", "/db/execute", "/activity"):
             assert nodes[0].request("GET", "/d/shop" + path)[0] == 401, path
+
+
+def test_a_grant_works_with_execute_and_in_a_pipe_or_the_shell_warns():
+    with SecureCluster(history=False) as cluster:
+        nodes = analysts(cluster)
+        login = ["--profile", "cluster/admin.toml", "-D", "shop", "-u", ":".join(nodes[0].user)]
+        assert "tea" in cluster.run(SHELL, *login, stdin="SELECT * FROM notes;\n")
+        for table, why in (("open_view", "base tables"), ("words", "no effect"), ("posts", "external content")):
+            assert why in cluster.shell("-e", f".grant analyst read@shop:{table}")
+        assert "WARNING" not in cluster.shell("-e", ".grant analyst read@shop:notes execute@tenant-*")
+        assert "writes all tables" in cluster.shell("-e", ".grant analyst execute@shop")
+        read, update = "SELECT card FROM orders WHERE id = 1", "UPDATE orders SET card = card + 1"
+
+        def rows(node, *script):
+            results = node.json("POST", "/d/shop/db/session?close&request_number=1", list(script))["results"]
+            assert "error" not in json.dumps(results), (script, results)
+            return [one["values"][0][0] for one in results if "values" in one]
+
+        for node, locks in zip(nodes, ("OFF", "OFF", "ON"), strict=True):
+            write(cluster, f"PRAGMA row_locks={locks}")
+            assert all("tea" in text for text in responses(node, "SELECT * FROM notes"))
+            assert all("permission denied" in text for text in responses(node, "SELECT * FROM secret"))
+            for mode in ("", "IMMEDIATE", "CONCURRENT", "READ COMMITTED"):
+                script = ["BEGIN " + mode, read, read + " FOR UPDATE", update, read, "COMMIT", read]
+                assert rows(node, "UPDATE orders SET card = 1", *script) == [1, 1, 2, 2], mode
+        script = ["PRAGMA user_version=7", "WITH c AS (SELECT 1 FROM secret) " + update, read, "PRAGMA user_version"]
+        assert rows(nodes[0], *script, "SELECT changes()") == [3, 7, 2]
+        for sql in (update, update, read):
+            text = nodes[0].request("POST", "/d/shop/db/session", [sql], headers={"Idempotency-Key": sql[:6]})[1]
+        assert "[[4]]" in text, text
+        writer = add_user(cluster.any(), "writer", "execute@shop", "read@main:orders")["secret"]
+        assert rows(nodes[0].login("writer", writer), read) == []
 
 
 if __name__ == "__main__":

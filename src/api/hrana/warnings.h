@@ -26,6 +26,7 @@ class Warnings final : public session::Backend {
 
   void sql(std::shared_ptr<session::SqlCall> call) override;
   bool supports_sessions() const override { return backend_.supports_sessions(); }
+  bool may_read(const session::Credentials& user) override { return backend_.may_read(user); }
   // The value of a request's x-namespace header; empty if it has none.
   void note_namespace(std::string_view name);
 

@@ -205,6 +205,10 @@ void MemberOperations::after_backlog(Handover handover, SteadyTime deadline, std
   poll_backlog(handover, std::max(replica_.commit(), replica_.applied()), deadline, std::move(then));
 }
 
+void MemberOperations::hurry_backlog() const {
+  if (backlog_ && membership_.leads()) backlog_(replica_.applied(), Handover::Membership);
+}
+
 void MemberOperations::poll_backlog(Handover handover, Index index, SteadyTime deadline, std::function<void()> then) {
   const std::string backlog = backlog_ && membership_.leads() ? backlog_(index, handover) : "";
   if (!backlog.empty() && clock_.now() < deadline)

@@ -32,6 +32,7 @@ class MemberOperations {
   // As http::Backend says.
   void remove(const std::string& node_id, const session::Routing& routing, http::ReplyFn reply);
   void step_down(const std::string& node_id, bool wait, const session::Routing& routing, http::ReplyFn reply);
+  void hurry_backlog() const;  // on the leader: starts what after_backlog() would wait for
   // Calls `then` when the backlog has reached what is committed now, this node does not lead, or the deadline passes.
   void after_backlog(Handover handover, SteadyTime deadline, std::function<void()> then);
 

@@ -144,6 +144,11 @@ bool Node::has_row_locks() const {
   return store != nullptr && store->has_row_locks();
 }
 
+bool Node::may_read(const session::Credentials& user) {
+  auth::Authority* const users = door_.authority();
+  return users == nullptr || admitted_caller(*users, user.username, user.password).may(auth::kRead);
+}
+
 bool Node::supports_packed_parameters() const {
   const store::Store* const store = store_if_open();
   return store != nullptr && store->supports_packed_parameters();
@@ -333,6 +338,10 @@ void Node::step_down(std::string node_id, bool wait, const session::Routing& rou
 void Node::await_transactions(SteadyTime opened_by, SteadyTime deadline,
                               transaction::Transactions::Leftovers leftovers) {
   if (Parts* const parts = parts_if_open()) parts->draining.await(opened_by, deadline, leftovers);
+}
+
+void Node::hurry_backlog() {
+  if (const Parts* const parts = parts_if_open()) parts->operations.hurry_backlog();
 }
 
 void Node::await_backlog(SteadyTime deadline) {

@@ -85,6 +85,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   void announce_stop();                              // /readyz fails from now on
   // As Draining::await().
   void await_transactions(SteadyTime opened_by, SteadyTime deadline, transaction::Transactions::Leftovers leftovers);
+  void hurry_backlog();                     // cluster::MemberOperations
   void await_backlog(SteadyTime deadline);  // of a leader that is about to stop; before stop_parking()
   void stop_parking() { parking_ = false; }  // a stop has begun: who waits for a leader is told that there is none
   // Runs `retry` after a short pause. Drops it instead if the node stops, or has had no leader for routing::kWaitMax.
@@ -129,6 +130,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   void sql(std::shared_ptr<session::SqlCall> call) override;
   bool supports_sessions() const override;
   bool has_row_locks() const override;
+  bool may_read(const session::Credentials& user) override;
   bool supports_packed_parameters() const override;
   bool enforces_foreign_keys() const override;
   bool has_leader() const override;

@@ -12,7 +12,8 @@ bool may_run(const May& may, pb::Request::Kind kind) {
   return may("execute") && (kind == pb::Request::EXECUTE || may("query"));
 }
 
-// The most that a user with any of these permissions may run. QUERY: writes fail. EXECUTE: no rows are returned.
+// The most that a user with any of these permissions may run. QUERY: writes fail. EXECUTE: no rows are returned,
+// but see Situation::has_grants.
 template <class May>
 pb::Request::Kind widest_kind(const May& may) {
   if (!may("execute")) return pb::Request::QUERY;

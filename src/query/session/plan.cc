@@ -338,9 +338,7 @@ Step plan_pending(const Situation& situation, const std::vector<std::string>& sa
   return plan_lock(situation, statements);
 }
 
-}  // namespace
-
-Step plan(const Situation& situation, Statements statements) {
+Step plan_by_permission(const Situation& situation, Statements statements) {
   const State& state = situation.state;
   const Statement& first = statements.front();
   if (!state.aborted.empty()) return plan_aborted(situation, first);
@@ -376,6 +374,27 @@ Step plan(const Situation& situation, Statements statements) {
   return plan_autocommit(situation, statements);
 }
 
+// No kind of request may both write and read only some tables, so each query of such a user is a request of its own.
+Step plan_with_grants(const Situation& situation, Statements statements) {
+  const Statement& first = statements.front();
+  const auto query = std::ranges::find(statements, Kind::Read, &Statement::kind);
+  if (query != statements.begin()) return plan_by_permission(situation, {statements.begin(), query});
+  // A QUERY cannot open a transaction that writes.
+  const bool only_locks = situation.state.pending && first.locking != Locking::None;
+  Situation narrowed = situation;
+  if (!only_locks) narrowed.permission = pb::Request::QUERY;
+  Step step = plan_by_permission(narrowed, statements.first(1));
+  step.only_locks = only_locks;
+  return step;
+}
+
+}  // namespace
+
+Step plan(const Situation& situation, Statements statements) {
+  const bool uses_grants = situation.has_grants && situation.state.aborted.empty();
+  return uses_grants ? plan_with_grants(situation, statements) : plan_by_permission(situation, statements);
+}
+
 bool is_one_batch(Statements statements) {
   const auto is_ordinary_write = [](const Statement& one) {
     return one.kind == Kind::Write && one.facts.verb != Verb::Vacuum && one.facts.verb != Verb::Pragma;
@@ -387,7 +406,8 @@ bool is_one_batch(Statements statements) {
 Step plan_description(const Situation& situation, const Statement& statement) {
   const bool inside = situation.state.nesting.open() && situation.state.aborted.empty() && !situation.state.pending;
   Step step{.mode = inside ? Mode::Inside : Mode::Autocommit, .ticket = inside ? situation.state.ticket : ""};
-  step.request.set_kind(situation.permission == pb::Request::EXECUTE ? pb::Request::EXECUTE : pb::Request::QUERY);
+  const bool only_executes = situation.permission == pb::Request::EXECUTE && !situation.has_grants;
+  step.request.set_kind(only_executes ? pb::Request::EXECUTE : pb::Request::QUERY);
   pb::Statement& described = *step.request.add_statements();
   described.set_sql(statement.kind == Kind::Begin ? "BEGIN" : std::string(statement.facts.text));
   erase_locking_clauses(*described.mutable_sql());

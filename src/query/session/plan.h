@@ -32,6 +32,7 @@ struct Situation {
   Retry retry = Retry::None;
   bool is_driver = false;      // it identifies its transactions itself, so a token need not
   bool has_row_locks = false;  // Backend::has_row_locks(), in a pending transaction
+  bool has_grants = false;     // the permission is EXECUTE, and the user may also read some tables
 };
 
 struct Step {
@@ -53,6 +54,7 @@ struct Step {
   std::string ticket;        // SqlTransaction::ticket
   bool may_write = false;    // it is sent as a query, but Retry::AsWrite is allowed
   bool asks = false;         // SqlCall::asks: whatever its statement is, it only learns how the transaction ended
+  bool only_locks = false;   // if its statement succeeds, it is planned again for its rows
 };
 
 // `statements` is not empty. Those after the first are included only if they are to run when all before succeeded.

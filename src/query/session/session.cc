@@ -169,7 +169,8 @@ Situation Session::situation() const {
           .supports_sessions = backend_.supports_sessions(),
           .retry = retry_,
           .is_driver = client_.options.numbered,
-          .has_row_locks = state_.pending && backend_.has_row_locks()};
+          .has_row_locks = state_.pending && backend_.has_row_locks(),
+          .has_grants = client_.permission == pb::Request::EXECUTE && backend_.may_read(client_.routing.credentials)};
 }
 
 std::optional<Step> Session::next_step() {
@@ -491,6 +492,7 @@ void Session::take_interactive(std::vector<Outcome>&& outcomes, std::string tick
   state_.ticket = std::move(ticket);
   state_.pending.reset();
   state_.aborted.clear();
+  if (step_.only_locks && !state_.ticket.empty() && !outcomes.front().failed()) return;
   for (Outcome& outcome : outcomes) record(std::move(outcome));
   if (!state_.nesting.open() || !state_.ticket.empty()) return;
   // ON CONFLICT ROLLBACK, or a COMMIT that was refused for good.
