@@ -267,6 +267,18 @@ def test_a_directory_of_feature_version_19():
             assert node.rows("PRAGMA row_locks") == [[1]]
 
 
+def test_a_directory_of_feature_version_20():
+    """Its stored response is kept until it is erased."""
+    write = ("POST", "/db/request", ["INSERT INTO t VALUES('old') RETURNING v"], 30, {"Idempotency-Key": "k"})
+    for power_cut in (False, True):
+        with Cluster(1) as c:
+            node = open_old(c, "7035038", power_cut)
+            wait_for(lambda: proof(c)["apply_rules"] > 20, "the current feature version")
+            assert '[["old"]]' in node.request(*write)[1]
+            node.json("POST", "/db/erase/responses")
+            assert "was erased" in node.request(*write)[1] and node.rows("SELECT v FROM t") == [["old"]]
+
+
 def test_a_directory_of_feature_version_12():
     """In its log, the idempotency record of a transaction still has no rowid."""
     for power_cut in (False, True):

@@ -29,7 +29,7 @@ from history_stores import Directory  # noqa: E402
 METHODS = {"get", "head", "post", "put", "patch", "delete"}
 PERMISSIONS = {"query", "execute", "backup", "load", "status", "ready", "snapshot", "remove", "leader-ops", "ui"}
 PERMISSIONS |= {"databases"}
-USER_OPERATIONS = ["putUser", "changeUser", "createToken", "listUsers", "revokeToken", "dropUser"]
+USER_OPERATIONS = ["putUser", "changeUser", "createToken", "listUsers", "revokeToken", "dropUser", "addUser"]
 ENDLESS = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT count(*) FROM c"
 STATEMENT = {"sql": "SELECT ?, 1.5, 'a', x'00', NULL", "args": [{"type": "integer", "value": "1"}]}
 BATCH = {"steps": [{"stmt": STATEMENT}, {"condition": {"type": "ok", "step": 0}, "stmt": {"sql": "bad"}}]}
@@ -60,6 +60,8 @@ SAMPLES = {
     "removeNode": ("", {"id": "nobody"}),
     "createDatabase": ("", {"replicas": 1, "foreign_keys": True}),
     "changeDatabase": ("", {"replicas": 1}),
+    "addUser": ("", {"perms": ["query"], "expires": "90d", "time_limit": "30s"}),
+    "setSlowLog": ("", {"threshold": "1s"}),
     "putUser": ("", {"perms": ["query@x"], "database": "x"}),
     "changeUser": ("", {"grant": ["read@y:t"]}),
     "createToken": ("", {"expires": "90d"}),
@@ -213,6 +215,7 @@ def test_query_parameters_are_those_that_the_server_parses():
     parsed |= {"at", "timeline", "unproven", "no_undo", "dry_run"}  # call_history() shows that the route accepts them
     parsed |= {"backup", "empty"}  # likewise tests/cluster/rebuild_test.py
     parsed |= {"after", "limit", "force"}  # likewise call_databases()
+    parsed |= {"from", "to"}  # /activity/slow parses them
     documented = {value["name"] for value in walk(DOCUMENT) if value.get("in") == "query"}
     assert parsed == documented, parsed ^ documented
 
@@ -322,6 +325,8 @@ def call_administration(client):
     client.call("load", "", image)
     client.call("boot", "", image)
     client.call("snapshot", "?trailing_logs=100", status=None)
+    client.call("eraseFiles", "?min_index=1000000000")
+    client.call("eraseFiles", status=400)
     client.call("checkConsistency", status=405)
     client.call("checkConsistency", "?trust=nobody", status=400)
     client.call("removeNode", "", {}, status=400)
@@ -359,7 +364,8 @@ def test_changing_users_matches_its_schemas():
         path = Path(cluster.base) / "users.json"
         path.write_text(json.dumps([{"username": "*", "perms": ["all"]}, {"username": "x", "password": "p"}]))
         client = Client(cluster.nodes[0].start(extra=["-auth", str(path)]).wait_ready())
-        assert [client.sample(name) for name in [*USER_OPERATIONS, "dropUser"]] == [200, 200, 201, 200, 200, 200, 404]
+        assert [client.sample(name) for name in USER_OPERATIONS] == [200, 200, 201, 200, 200, 200, 201]
+        assert [client.sample(name) for name in ("addUser", "dropUser", "dropUser")] == [409, 200, 404]
 
 
 def test_a_conflict_matches_its_schema():

@@ -196,6 +196,10 @@ Result<web::Response> Client::ask(const web::Endpoint& host, const std::string& 
   return exchange(host, request, limits_for(Patience::Whole));
 }
 
+Result<web::Response> Client::post_to(const web::Endpoint& host, const std::string& target) {
+  return exchange(host, {.method = "POST", .target = target}, limits_for(Patience::Whole));
+}
+
 Result<web::Response> Client::look_at_cluster(const std::string& target, std::chrono::seconds patience) {
   web::Request request;
   request.target = settings_.prefix + target;

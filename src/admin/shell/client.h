@@ -51,6 +51,8 @@ class Client {
   // One host, the target as it is (with the slash); no failover. For what concerns that very node.
   Result<web::Response> ask(const web::Endpoint& host, const std::string& target);
 
+  Result<web::Response> post_to(const web::Endpoint& host, const std::string& target);  // the same, with POST
+
   // A GET at the current host for what is only a help: short patience, no failover, nothing logged.
   Result<web::Response> look(const std::string& target) { return look_at_cluster(database_path() + target); }
   Result<web::Response> look_at_cluster(const std::string& target,

@@ -172,6 +172,7 @@ class Replica {
   bool spare_wanted() const { return log_->spare_wanted(); }
   Result<> prepare_spare() { return log_->prepare_spare(); }  // by the thread that calls cut_log()
   void limit_segments(std::uint64_t bytes) { log_->limit_segments(bytes); }  // the same
+  std::string end_segment() { return log_->end_segment(); }                  // the same
   bool log_is_full() const { return log_is_full_.load(std::memory_order_relaxed); }  // an append waits for space
 
   bool is_leader() const { return leader_.load(std::memory_order_acquire); }

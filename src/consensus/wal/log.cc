@@ -107,6 +107,7 @@ struct Segment {
   std::shared_ptr<io::File> file;
   std::uint64_t end = 0;       // bytes in use
   std::uint64_t capacity = 0;  // bytes of the file
+  bool ended = false;          // by end_segment()
 };
 
 struct Point {  // where an entry stands
@@ -185,10 +186,16 @@ class DiskLog final : public Log {
   bool spare_wanted() const override {
     const std::lock_guard lock(mutex_);
     if (spare_ != Spare::None || segments_.empty()) return false;
-    return segments_.back().end * 2 > segments_.back().capacity || is_oversized(segments_.back().capacity);
+    return segments_.back().end * 2 > segments_.back().capacity || ends_early(segments_.back());
   }
   Result<> prepare_spare() override;
   void limit_segments(std::uint64_t bytes) override;
+  std::string end_segment() override {
+    const std::lock_guard lock(mutex_);
+    if (segments_.empty()) return {};
+    segments_.back().ended = true;
+    return segments_.back().path;
+  }
 
  private:
   Result<> secure(const Segment& segment);
@@ -204,6 +211,7 @@ class DiskLog final : public Log {
   // Each segment begins with a copy of the membership, which has the users and must not fill it.
   std::uint64_t least_capacity() const { return 4 * std::uint64_t{state_.membership.members.size()}; }
   bool is_oversized(std::uint64_t capacity) const { return capacity / 4 > std::max(segment_limit_, least_capacity()); }
+  bool ends_early(const Segment& segment) const { return segment.ended || is_oversized(segment.capacity); }
   std::string compose(const Batch& batch, Segment& segment);
   std::string path_of(std::string_view name) const { return dir_ + "/" + std::string(name); }
   tl::unexpected<Error> stop(const Error& why);
@@ -566,7 +574,7 @@ Result<> DiskLog::append(const Batch& batch) {
   const std::uint64_t reserve = batch.entries.empty() ? 0 : kVoteReserve;
   const bool spare_fits = spare_ == Spare::Ready && spare_capacity_ >= needed + kSegmentHeaderBytes + kVoteReserve;
   if (segments_.empty() || segments_.back().end + needed + reserve > segments_.back().capacity ||
-      (spare_fits && reserve != 0 && is_oversized(segments_.back().capacity)))
+      (spare_fits && reserve != 0 && ends_early(segments_.back())))
     RQ_CHECK(begin_segment(lock, needed, batch.entries.empty()));
   Segment& segment = segments_.back();
   std::string bytes = compose(batch, segment);

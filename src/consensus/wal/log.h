@@ -95,6 +95,8 @@ class Log {
   // Lowers or restores the size of new segments. A segment that is far larger ends at the next append(), so that
   // compact() can remove it. By the thread that calls prepare_spare().
   virtual void limit_segments(std::uint64_t bytes) = 0;
+  // Ends the present segment in the same way, whatever its size, and returns its path.
+  virtual std::string end_segment() = 0;
 };
 struct Log::Opened {
   std::unique_ptr<Log> log;

@@ -18,5 +18,6 @@ std::unique_ptr<Part> make_database_routes();  // /databases
 std::unique_ptr<Part> make_access_routes();    // /access
 std::unique_ptr<Part> make_cdc();              // -cdc-config
 std::unique_ptr<Part> make_changes();          // GET /db/changes
+std::unique_ptr<Part> make_erasure();          // POST /db/erase/...
 
 }  // namespace rq::services

@@ -356,7 +356,8 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
       const std::size_t first = first_effective();
       const std::optional<Error>& failure = report_.outcomes[first].failure;
       if (const auto why = parameters_.repeat || !failure ? why_unknowable(report_.outcomes[first]) : std::nullopt) {
-        exchange_->effect = parameters_.repeat ? WriteEffect::Unknown : WriteEffect::None;
+        const bool was_sent = parameters_.repeat || command::was_attempted(*why);
+        exchange_->effect = was_sent ? WriteEffect::Unknown : WriteEffect::None;
         return around_.api.respond(*exchange_, 409, http::kText, *why + "\n", "X-Rqlite-Cause: stale\r\n");
       }
       if (const int status = failure ? refusal_status(*failure, first) : 0; status != 0) {

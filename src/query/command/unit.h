@@ -33,7 +33,12 @@ inline constexpr const char* kReplacedAfterBegin =
 // pb::Session::since.
 inline constexpr const char* kExpired =
     "the session token is older than the idempotency records, so the outcome of an earlier attempt is unknown";
+// pb::Request::erases_responses.
+inline constexpr const char* kErased =
+    "the request was executed earlier, but its response was erased, so its outcome is unknown";
 // Whether the log has refused an idempotent request with this Outcome::error, because it cannot check it.
-inline bool is_stale(std::string_view error) { return error == kReplaced || error == kExpired; }
+inline bool is_stale(std::string_view error) { return error == kReplaced || error == kExpired || error == kErased; }
+// Whether such a refusal proves that there was an earlier attempt.
+inline bool was_attempted(std::string_view error) { return error == kErased; }
 
 }  // namespace rq::command

@@ -69,6 +69,18 @@ Result<> SqlExecutor::shrink() {
   return {};
 }
 
+Result<> SqlExecutor::erase_through(Index index, journal::Undelivered undelivered) {
+  RQ_CHECK(journal_.erase_through(index, undelivered));
+  if (wal_erased_through_ >= index) return {};
+  claim_for_checkpoint();
+  RQ_CHECK(checkpoint());  // waits for the background pass that each snapshot begins, which shrink() would not
+  can_shrink_ = true;
+  RQ_CHECK(shrink());
+  if (can_shrink_) return fail(Errc::Busy, "a query, transaction or backup still uses SQLite's WAL");
+  wal_erased_through_ = index;
+  return {};
+}
+
 Result<> SqlExecutor::sync() {
   if (!writer_) return fail(Errc::NotOpen);
   RQ_CHECK(ledger_->flush());

@@ -24,6 +24,8 @@ constexpr const char* kResponseNotStored =
     "the response is too large to be stored for an Idempotency-Key, so the statement was rolled back; run it in a "
     "transaction";
 
+bool erases_responses(const pb::Proposal* proposal) { return proposal->request().erases_responses(); }
+
 }  // namespace
 
 Result<> SqlExecutor::run_entry(const raft::Group& group, Work todo, SupervisedRun& supervised) {
@@ -84,6 +86,7 @@ Result<> SqlExecutor::run_transaction(const raft::Group& group, Position& next, 
   if (run.statistics) writer_->reload_schema();
   // it may have written anything into the schema
   if (std::ranges::any_of(proposals_, [](const auto* p) { return p->request().load(); })) once_.reset();
+  if (std::ranges::any_of(proposals_, erases_responses)) once_.reset();
   return {};
 }
 
@@ -124,7 +127,8 @@ Result<> SqlExecutor::open_once() {
 }
 
 Result<> SqlExecutor::begin_once(const raft::Group& group) {
-  if (std::ranges::any_of(proposals_, [this](const auto* p) { return done_once(*p); })) RQ_CHECK(open_once());
+  if (std::ranges::any_of(proposals_, [this](const auto* p) { return done_once(*p) || erases_responses(p); }))
+    RQ_CHECK(open_once());
   if (!once_) return {};
   once_->begin(group.index, group.wall_ms);
   for (const pb::Proposal* const proposal : proposals_)
@@ -170,6 +174,8 @@ Result<bool> SqlExecutor::run_requests(const raft::Group& group, EntryRun& run) 
       outcome.error = command::kExpired;
       continue;
     }
+    if (request.erases_responses() && once_ && apply_rules(position_.registers) >= kErasedResponses)
+      RQ_CHECK(once_->erase_responses());
     space_.in_request = space_.room.has_value();
     RQ_TRY(const bool whole, run_request(group, run, i));
     space_.in_request = false;

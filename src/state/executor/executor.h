@@ -177,6 +177,9 @@ class Executor : public raft::StateMachine {
   virtual bool can_shrink() const = 0;
   // Truncates both files, unless a reader or a background checkpoint prevents it. Repeat it while can_shrink().
   virtual Result<> shrink() = 0;
+  // Between entries: removes what the change log and SQLite's WAL have of the applied entries up to `index`.
+  // Errc::Busy: call it again after make_durable(); the detail says what it waits for.
+  virtual Result<> erase_through(Index index, journal::Undelivered undelivered) = 0;
 };
 
 }  // namespace rq::executor

@@ -9,6 +9,7 @@
 #include <algorithm>
 
 #include "base/assert.h"
+#include "command/unit.h"
 #include "executor/whole_schema.h"
 
 namespace rq::executor {
@@ -23,6 +24,28 @@ constexpr std::int64_t kNumberMax = std::int64_t{1} << 60;  // in a table that c
 std::string_view bytes_of(sqlite3_stmt* statement, int column) {
   const void* bytes = sqlite3_column_blob(statement, column);
   return {static_cast<const char*>(bytes), static_cast<std::size_t>(sqlite3_column_bytes(statement, column))};
+}
+
+// Rows and error messages have other strings than these.
+bool has_only_counts(std::string_view results) {
+  for (std::size_t quote = results.find('"'); quote != std::string_view::npos; quote = results.find('"')) {
+    results.remove_prefix(quote);
+    if (!results.starts_with(R"("last_insert_id":)") && !results.starts_with(R"("rows_affected":)") &&
+        !results.starts_with(R"("rows":null)"))
+      return false;
+    results.remove_prefix(results.find(':'));
+  }
+  return true;
+}
+
+std::string without_values(std::string_view requests) {
+  std::string row;
+  while (std::optional<OnceRecord> record = take_record(requests)) {
+    if (!has_only_counts(record->results))
+      record = OnceRecord{.key = record->key, .digest = record->digest, .error = command::kErased};
+    append(row, *record);
+  }
+  return row;
 }
 
 }  // namespace
@@ -165,7 +188,8 @@ command::Outcome OnceTable::answer(const OnceRecord& record, const pb::Once& onc
     outcome.error = record.error;
     if (record.kind == OnceRecord::Kind::Session) take_session_details(record.details, outcome);
     // The record does not say whether its SQL string had committed something before BEGIN.
-    if (record.error != fixed_text(Errc::OpenTransaction)) outcome.error_effect = WriteEffect::None;
+    if (record.error != fixed_text(Errc::OpenTransaction) && record.error != command::kErased)
+      outcome.error_effect = WriteEffect::None;
   }
   return outcome;
 }
@@ -283,6 +307,28 @@ Result<> OnceTable::insert() {
   sqlite3_bind_int64(insert, 4, new_age_ms_);
   sqlite3_bind_blob64(insert, 5, row_.data(), row_.size(), SQLITE_STATIC);
   RQ_CHECK(step(insert));
+  writer_.set_counters(registers.last_insert_rowid, registers.changes, registers.total_changes);
+  return {};
+}
+
+Result<> OnceTable::erase_responses() {
+  if (!exists_) return {};
+  const ledger::Registers registers = writer_.registers();
+  const Owner owner(writer_);
+  RQ_CHECK(prepare_all());
+  RQ_TRY(const Handle update, prepare("UPDATE main.sqlite_rq_once SET requests = ?2 WHERE number = ?1"));
+  for (const Row& row : rows_) {
+    sqlite3_bind_int64(select_.get(), 1, row.number);
+    RQ_TRY(const bool found, step(select_.get()));
+    if (!found) continue;
+    const std::string erased = without_values(bytes_of(select_.get(), 1));
+    const bool changed = erased != bytes_of(select_.get(), 1);
+    sqlite3_reset(select_.get());
+    if (!changed) continue;
+    sqlite3_bind_int64(update.get(), 1, row.number);
+    sqlite3_bind_blob64(update.get(), 2, erased.data(), erased.size(), SQLITE_STATIC);
+    RQ_CHECK(step(update.get()));
+  }
   writer_.set_counters(registers.last_insert_rowid, registers.changes, registers.total_changes);
   return {};
 }

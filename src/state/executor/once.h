@@ -58,6 +58,9 @@ class OnceTable {
   // Writes the entry's row, within its transaction. The registers stay as they are.
   Result<> write();
   void committed();
+  // Replaces the responses that can contain values with command::kErased, within the entry's transaction. Their keys
+  // stay, so no request runs twice. The table must be opened again after the commit, because its size has changed.
+  Result<> erase_responses();
   std::uint64_t file_bytes() const;  // about what the committed table takes in the database file
 
  private:

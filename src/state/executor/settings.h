@@ -75,7 +75,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //  18: pb::GroupEntry.held; pb::Unit.Step.reloads_schema; the sessions of all members know READ COMMITTED.
 //  19: sql::dialect_functions().
 //  20: PRAGMA row_locks; pb::Unit.Step.is_row_change; pb::Request.trial.
-inline constexpr std::uint32_t kNewestApplyRules = 20;
+//  21: pb::Request.erases_responses.
+inline constexpr std::uint32_t kNewestApplyRules = 21;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -123,6 +124,7 @@ inline constexpr std::uint32_t kHeldEntries = 18;          // the first whose en
 inline constexpr std::uint32_t kSchemaReloads = 18;        // the first that knows pb::Unit.Step.reloads_schema
 inline constexpr std::uint32_t kDialectFunctions = 19;     // the first with sql::dialect_functions()
 inline constexpr std::uint32_t kRowLocks = 20;             // the first with PRAGMA row_locks
+inline constexpr std::uint32_t kErasedResponses = 21;      // the first that knows pb::Request.erases_responses
 
 // Unlike the other settings, it is the database's whichever request sets it.
 bool row_locks(const ledger::Registers& registers);

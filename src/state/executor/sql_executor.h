@@ -95,6 +95,7 @@ class SqlExecutor final : public Executor {
   Result<> checkpoint() override;
   bool can_shrink() const override { return can_shrink_ || wal_takes_needed_space(); }
   Result<> shrink() override;
+  Result<> erase_through(Index index, journal::Undelivered undelivered) override;
 
  private:
   enum class Work : std::uint8_t { None, Transaction, Vacuum, Load };
@@ -192,6 +193,7 @@ class SqlExecutor final : public Executor {
   std::set<Index> skips_;
   std::atomic<bool> stopped_{false};  // set by ledger and shim; asked before and behind each read
   std::atomic<bool> can_shrink_{false};
+  Index wal_erased_through_;
   std::atomic<std::uint64_t> applied_{0}, acknowledged_{0};
   std::atomic<std::uint64_t> begun_{0};
   std::atomic<std::uint64_t> database_bytes_{0}, record_bytes_{0};

@@ -423,6 +423,7 @@ Result<> Files::make_ready() {
     }
     dirty_end_ = false;
   }
+  if (segments_.back()->after < end_before_ && end_before_ <= newest_) return next_segment();
   return end_ < std::clamp(bytes_max_ / kSegmentsAtLeast, kSegmentBytesMin, options_.segment_bytes) ? Result<>()
                                                                                                     : next_segment();
 }
@@ -487,17 +488,35 @@ void Files::publish() {
 void Files::limit_size() {
   measure_space();
   while (bytes_ > bytes_max_ && segments_.size() > 1 && segments_[1]->after.value <= settled_) {
-    const std::shared_ptr<Segment> oldest = segments_.front();
-    if (auto removed = options_.disk->remove(oldest->path); !removed) {
+    if (auto removed = remove_oldest(); !removed) {
       log::warn("journal", "cannot remove the oldest changes from the change log: " + removed.error().text());
       return;
     }
-    const std::lock_guard lock(mutex_);
-    segments_.pop_front();
-    bytes_ -= oldest->bytes;
-    const std::uint64_t records = segments_.front()->after.value - oldest->after.value;
-    dropped_ += records;
   }
+}
+
+Result<> Files::remove_oldest() {
+  const std::shared_ptr<Segment> oldest = segments_.front();
+  RQ_CHECK(options_.disk->remove(oldest->path));
+  const std::lock_guard lock(mutex_);
+  segments_.pop_front();
+  bytes_ -= oldest->bytes;
+  dropped_ += segments_.front()->after.value - oldest->after.value;
+  return {};
+}
+
+// The file ends with the next record, so its readers have time to leave it before a later call removes it.
+Result<> Files::erase_through(Index index, Undelivered undelivered) {
+  if (!on_) return {};
+  end_before_ = index;
+  while (segments_.front()->after < index) {
+    if (segments_.size() == 1 || segments_[1]->after.value >= settled_)
+      return fail(Errc::Busy, "the change log waits for another write");
+    if (undelivered == Undelivered::Keep && delivered_.index < segments_[1]->after)
+      return fail(Errc::Busy, "CDC has not delivered recent changes");
+    RQ_CHECK(remove_oldest());
+  }
+  return options_.disk->sync_dir(options_.dir);
 }
 
 void Files::measure_space() {

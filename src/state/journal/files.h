@@ -88,6 +88,8 @@ class Files final : public Journal {
   // The record is complete and in the file. A second call does nothing. Errors that add_row() met are told here.
   Result<> write();
   void publish();
+  // Between records: removes the files that have records up to `index`. Errc::Busy: call it again later.
+  Result<> erase_through(Index index, Undelivered undelivered);
 
   // --- any thread
   Result<> sync();
@@ -128,6 +130,7 @@ class Files final : public Journal {
   void spill();
   Index after_locked() const;
   void limit_size();
+  Result<> remove_oldest();
   void measure_space();
 
   const FilesOptions options_;
@@ -156,6 +159,7 @@ class Files final : public Journal {
   std::uint64_t end_ = 0;    // of the newest published record, in the last segment
   std::uint32_t chain_ = 0;  // behind it
   bool dirty_end_ = false;   // a complete record that was taken back may be in the file behind it
+  Index end_before_;         // a file that begins before this index gets no more records
   RowWriter rows_;
   std::vector<Spilled> pieces_;
   std::uint64_t next_at_ = 0;

@@ -116,6 +116,9 @@ struct Held {
   std::uint64_t dropped = 0;  // records that went since the start because of the limit
 };
 
+// What an erasure does with the records after Held::delivered.
+enum class Undelivered : std::uint8_t { Keep, Remove };
+
 class Journal {
  public:
   virtual ~Journal() = default;

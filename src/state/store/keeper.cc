@@ -60,15 +60,43 @@ void Keeper::stop() {
 }
 
 void Keeper::snapshot(std::uint64_t trailing, std::function<void(Result<bool>)> done) {
+  post({trailing, std::move(done)});
+}
+
+void Keeper::erase(Erasure erasure) {
+  const Index index = erasure.index;
+  const auto erase_rest = [this, erasure = std::move(erasure)](const Result<bool>& log_erased) {
+    if (!log_erased) return erasure.done(fail(log_erased.error()));
+    replica_.on_apply_thread(
+        [this, erasure] { erasure.done(executor_.erase_through(erasure.index, erasure.undelivered)); },
+        [erasure](const Error& why) { erasure.done(fail(why)); });
+  };
+  post({.trailing = 0, .done = erase_rest, .erased = index});
+}
+
+Result<bool> Keeper::erase_log(Index index) {
+  if (executor_.applied_index() < index) return fail(Errc::Busy, "the node is still applying the log");
+  if (erased_ < index) {
+    erased_ = index;
+    erased_segment_ = replica_.end_segment();
+  }
+  RQ_CHECK(take(1));
+  RQ_TRY(const bool remains, disk_.exists(erased_segment_));
+  if (remains)
+    return fail(Errc::Busy, "the Raft log waits for another write, the history archive or a snapshot transfer");
+  return true;
+}
+
+void Keeper::post(Request request) {
   {
     const std::lock_guard lock(mutex_);
     if (!stop_) {
-      requests_.push_back({trailing, std::move(done)});
+      requests_.push_back(std::move(request));
       loop_.wake();
       return;
     }
   }
-  done(fail(Errc::NotOpen));
+  request.done(fail(Errc::NotOpen));
 }
 
 Keeper::Facts Keeper::facts() const {
@@ -95,6 +123,10 @@ Pause Keeper::pass() {
 void Keeper::work(std::vector<Request> requests) {
   follow_disk_budget();
   for (Request& request : requests) {
+    if (request.erased) {
+      request.done(erase_log(request.erased));
+      continue;
+    }
     Result<bool> taken = [&]() -> Result<bool> {
       RQ_TRY(const bool wrote, take(request.trailing == 0 ? options_.trailing() : request.trailing));
       if (request.trailing != 0) RQ_CHECK(withhold_log(request.trailing));

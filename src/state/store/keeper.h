@@ -58,6 +58,14 @@ class Keeper {
   // POST /snapshot: `trailing` 0: the default. The value: whether there was anything new. Any other `trailing` is
   // exact: a member that needs an older entry gets a snapshot, also after a restart, even if a segment still holds it.
   void snapshot(std::uint64_t trailing, std::function<void(Result<bool>)> done);
+  // Removes the entries up to `index` from the Raft log, the change log and SQLite's WAL. A log's last file can be
+  // removed only after a later entry. Errc::Busy: repeat the call; the detail says what it waits for.
+  struct Erasure {
+    Index index;
+    journal::Undelivered undelivered;
+    std::function<void(const Result<>&)> done;
+  };
+  void erase(Erasure erasure);
   // An entry that runs VACUUM or optimize was applied; on the apply thread.
   void maintained(executor::Maintenance kind, WallTime sealed);
 
@@ -79,7 +87,10 @@ class Keeper {
   struct Request {
     std::uint64_t trailing;
     std::function<void(Result<bool>)> done;
+    Index erased = {};  // not 0: instead of a snapshot, erase_log()
   };
+  void post(Request request);
+  Result<bool> erase_log(Index index);
   Pause pass();
   void work(std::vector<Request> requests);
   void follow_disk_budget();
@@ -106,6 +117,8 @@ class Keeper {
   Index cut_for_limit_;  // how far the log could be cut when it last exceeded its limit
   std::uint64_t commits_taken_ = 0;
   Index applied_taken_;
+  Index erased_;                // the highest Erasure::index so far
+  std::string erased_segment_;  // the last one that can have entries up to it
   Index log_first_;  // earlier entries are not sent to members
   bool unknown_before_ = false;  // no snapshot was taken by this process, and there is something from before
   SteadyTime vacuum_again_, optimize_again_;

@@ -882,7 +882,7 @@ void Store::note_time(const SqlJob& job, std::chrono::nanoseconds took, Histogra
   if (times != nullptr) times->record(took);
   if (outcome.failed > 0)
     (job.request.kind() == pb::Request::QUERY ? counts_.query_errors : counts_.execution_errors).add(outcome.failed);
-  statements_.ran(job.request, job.progress_, outcome, took);
+  statements_.ran(job.request, job.progress_, outcome, took, job.user);
   slow_log_.took(job.request, job.progress_, took, where);
 }
 
