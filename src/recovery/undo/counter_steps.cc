@@ -43,6 +43,8 @@ Result<> add_sequence_steps(Workspace& workspace, const Plan& plan, Phases& phas
   RQ_TRY(const auto after, rows_if_present(workspace, kAfter, "sqlite_sequence", "name, quote(seq)"));
   for (const Strings& row : before) sequences[row[0]] = {.before = row[1], .rowid = row[2]};
   for (const Strings& row : after) sequences[row[0]].after = row[1];
+  for (auto& [table, sequence] : sequences)
+    if (plan.has_runs) sequence.before = sequence.after;  // the writes that are kept may have moved it
   std::erase_if(sequences, [&plan](const auto& one) {
     return plan.skips(one.first) || plan.resulting(one.first) == nullptr ||
            (one.second.before == one.second.after && plan.change_of(one.first) == nullptr);
@@ -72,6 +74,7 @@ Result<> add_counter_steps(Workspace& workspace, const Plan& plan, Phases& phase
     RQ_TRY(const std::int64_t before, workspace.number(compose("PRAGMA $1.$2", {kBefore, field})));
     RQ_TRY(const std::int64_t after, workspace.number(compose("PRAGMA $1.$2", {kAfter, field})));
     if (before == after) continue;
+    if (plan.has_runs) return refuse(std::string(field) + kChangedInRange);
     const auto text = [&](std::string_view pattern) {
       return compose(pattern, {field, std::to_string(before), std::to_string(after)});
     };

@@ -53,10 +53,25 @@ Result<> add_schema_checks(Workspace& workspace, const Plan& plan, Phases& phase
   return {};
 }
 
+// Omits the columns that later writes have changed in the last rows, because the application will change them again.
+Result<Columns> stable_columns(Workspace& workspace, const Object& table, const Columns& key) {
+  const auto always_same = [](const Column& column) { return "min(" + same_values({column}) + ")"; };
+  RQ_TRY(const auto same,
+         workspace.rows(
+             compose("SELECT $1 FROM $2 u, $3 t WHERE $4 AND ($5) IN (SELECT $5 FROM $2 u ORDER BY 1 DESC LIMIT 1000)",
+                     {list_of(table.columns, ", ", always_same), table.in(kPresent), table.in(kAfter),
+                      same_identity(table), column_list(key, "u.")})));
+  Columns stable;
+  for (std::size_t i = 0; i < table.columns.size(); ++i)
+    if (same[0][i] != "0") stable.push_back(table.columns[i]);
+  return stable.size() > table.key.size() ? stable : table.columns;
+}
+
 // Adds a condition for each of the table's last rows that have not changed since before the write.
 Result<> sample_rows(Workspace& workspace, const Object& table, Strings& samples) {
   const Columns key = table.rowid.empty() ? table.key : Columns{{.name = table.rowid}};
-  const std::string hash = "sha256(" + fingerprint(std::span(table.columns), "t") + ")";
+  RQ_TRY(const Columns stable, stable_columns(workspace, table, key));
+  const std::string hash = "sha256(" + fingerprint(stable, "t") + ")";
   const auto size = [](const Column& one) { return "coalesce(octet_length(t." + quoted_name(one.name) + "), 0)"; };
   const std::string query = compose(
       "SELECT $1, $2 FROM $3 t WHERE $4 < 100000 AND EXISTS (SELECT 1 FROM $5 u WHERE $6 AND $7) ORDER BY 1 DESC LIMIT "
@@ -78,7 +93,9 @@ Result<> add_identity_check(Workspace& workspace, const Plan& plan, Phases& phas
   for (const bool changed : {true, false}) {
     for (const Object& table : plan.present.objects) {
       if (samples.size() >= kSamplesMax || changed != (plan.change_of(table.name) != nullptr)) continue;
-      if (!table.module.empty() || table.columns.size() > kColumnsMax || !plan.before.has_same(table)) continue;
+      if (!table.module.empty() || table.columns.size() > kColumnsMax || !plan.before.has_same(table) ||
+          !plan.after.has_same(table))
+        continue;
       const bool integers = std::ranges::all_of(table.key, [](const Column& part) { return part.affinity == "INT"; });
       if (!table.rowid.empty() || (!table.key.empty() && (changed || integers)))
         RQ_CHECK(sample_rows(workspace, table, samples));

@@ -1,18 +1,13 @@
 #include "undo/difference.h"
 
+#include <algorithm>
+
 #include "base/assert.h"
 
 namespace rq::undo {
 namespace {
 
 bool has_identity(const Object& table) { return !table.key.empty() || !table.rowid.empty(); }
-
-// Whether the state lacks the row u of another state.
-std::string is_absent(const Object& table, const char* state) {
-  return compose("NOT EXISTS (SELECT 1 FROM $1 t WHERE $2 AND $3)",
-                 {table.in(state), table.rowid.empty() ? same_identity(table) : compose("t.$1 = u.$1", {table.rowid}),
-                  same_values(writable_columns(table))});
-}
 
 Result<bool> rows_differ(Workspace& workspace, const Object& table) {
   const std::string lost =
@@ -24,16 +19,6 @@ Result<bool> rows_differ(Workspace& workspace, const Object& table) {
          workspace.number(compose("SELECT iif((SELECT count(*) FROM $1) = (SELECT count(*) FROM $2), EXISTS ($3), 1)",
                                   {table.in(kBefore), table.in(kAfter), lost})));
   return differ != 0;
-}
-
-// The primary key of a table with rowids may contain NULL, and then does not identify a row.
-Result<> discard_key_with_nulls(Workspace& workspace, Object& table, const char* state) {
-  if (table.key.empty() || !table.module.empty()) return {};
-  const auto is_null = [](const Column& part) { return quoted_name(part.name) + " IS NULL"; };
-  RQ_TRY(const std::int64_t nulls, workspace.number(compose("SELECT EXISTS (SELECT 1 FROM $1 WHERE $2)",
-                                                            {table.in(state), list_of(table.key, " OR ", is_null)})));
-  if (nulls != 0) table.key.clear();
-  return {};
 }
 
 Result<TableChange> create_staging(Workspace& workspace, const Object& before, const Object& after,
@@ -52,7 +37,7 @@ Result<std::int64_t> copy_rows(Workspace& workspace, const StagedRows& rows, con
                                const std::string& condition, std::int64_t first) {
   const Object& table = rows.table;
   RQ_CHECK(workspace.run(
-      compose("INSERT INTO $1 SELECT $2 + row_number() OVER (), 0, $3$4$5 FROM $6 u WHERE $7",
+      compose("INSERT INTO $1 SELECT $2 + row_number() OVER (), 0, NULL, NULL, NULL, $3$4$5 FROM $6 u WHERE $7",
               {rows.name, std::to_string(first - 1), table.rowid.empty() ? "" : "u." + table.rowid + ", ",
                table.key.empty() ? "NULL, " : "", column_list(table.columns, "u."), table.in(state), condition})));
   return workspace.number("SELECT changes()");
@@ -117,7 +102,80 @@ Result<> count_remaining_copies(Workspace& workspace, const TableChange& change)
               {rows.name, change.new_rows.name, rows.copies_in(kAfter), fingerprint(rows.table.columns, "u")}));
 }
 
+// If all rows are updated in place, only the checks of keys need a column that the write did not change.
+void narrow(Object& table, const Columns& changed) {
+  std::erase_if(table.columns, [&](const Column& column) {
+    const auto refers = [&](const ForeignKey& key) { return std::ranges::count(key.from, column.name) > 0; };
+    return !column.unique && find_column(table.key, column.name) == nullptr &&
+           find_column(changed, column.name) == nullptr && std::ranges::none_of(table.foreign_keys, refers);
+  });
+}
+
+// A row stays whole if it may have got its key from another row, because later writes then meant that other row.
+Result<> mark_changed_columns(Workspace& workspace, TableChange& change) {
+  StagedRows& rows = change.old_rows;
+  const auto statement = [&](std::string_view pattern, const std::string& a = {}, const std::string& b = {}) {
+    return compose(pattern, {rows.name, change.new_rows.name, a, b});
+  };
+  const auto always_same = [](const Column& column) { return "min(" + same_values({column}) + ")"; };
+  RQ_TRY(const auto same, workspace.rows(statement("SELECT $3, min(u.rq_update) FROM $1 u JOIN $2 t USING (rq_n)",
+                                                   list_of(rows.table.columns, ", ", always_same))));
+  Columns changed;
+  for (std::size_t i = 0; i < rows.table.columns.size(); ++i)
+    if (same[0][i] == "0") changed.push_back(rows.table.columns[i]);
+  if (same[0].back() == "1" && change.summary.inserted + change.summary.deleted == 0) narrow(rows.table, changed);
+  change.new_rows.table = rows.table;
+  std::string sql = statement("UPDATE $1 SET rq_changed = ',' WHERE rq_n IN (SELECT rq_n FROM $2);");
+  if (const std::string values = change.values_without_key(); !values.empty())
+    sql += statement("UPDATE $1 AS u SET rq_changed = NULL WHERE $3 IN (SELECT $3 FROM $2 u);", values);
+  for (const Column& column : changed)
+    sql += statement("UPDATE $1 AS u SET rq_changed = u.rq_changed || '$3' FROM $2 t WHERE t.rq_n = u.rq_n AND NOT $4;",
+                     rows.position(column.name), same_values({column}));
+  return workspace.run(sql + statement("UPDATE $2 AS u SET rq_changed = t.rq_changed FROM $1 t WHERE t.rq_n = u.rq_n"));
+}
+
+// Whether the write removed columns, also by rebuilding the table, and changed no value in the others.
+Result<bool> only_lost_columns(Workspace& workspace, const Object& before, Object after) {
+  const auto existed = [&](const Column& column) {
+    const Column* const old = find_column(before.columns, column.name);
+    return old != nullptr && declarations({*old}) == declarations({column}) && old->generated == column.generated;
+  };
+  if (!before.module.empty() || !after.module.empty() || after.columns.size() >= before.columns.size() ||
+      before.rowid != after.rowid || key_list(before) != key_list(after) ||
+      !std::ranges::all_of(after.columns, existed))
+    return false;
+  if (!after.key.empty()) after.rowid.clear();  // a rebuild may renumber the rows
+  RQ_TRY(const bool differ, rows_differ(workspace, after));
+  return !differ;
+}
+
 }  // namespace
+
+std::string TableChange::dropped_columns() const {
+  std::string dropped = ",";
+  for (const Column& column : old_rows.table.columns)
+    if (find_column(new_rows.table.columns, column.name) == nullptr) dropped += old_rows.position(column.name);
+  return dropped;
+}
+
+std::string TableChange::values_without_key() const {
+  const Object& table = old_rows.table;
+  Columns values = writable_columns(table);
+  std::erase_if(values, [&](const Column& column) { return find_column(table.key, column.name) != nullptr; });
+  if (values.empty() && !table.rowid.empty()) values.push_back({.name = "rq_rowid"});
+  if (values.empty() || !keeps_table() || summary.inserted == 0 || summary.deleted == 0) return {};
+  return fingerprint(values, "u");
+}
+
+Result<> discard_key_with_nulls(Workspace& workspace, Object& table) {
+  if (table.key.empty() || !table.module.empty()) return {};
+  const auto is_null = [](const Column& part) { return quoted_name(part.name) + " IS NULL"; };
+  RQ_TRY(const std::int64_t nulls,
+         workspace.number(compose("SELECT EXISTS (SELECT 1 FROM $1 WHERE $3 UNION ALL SELECT 1 FROM $2 WHERE $3)",
+                                  {table.in(kBefore), table.in(kAfter), list_of(table.key, " OR ", is_null)})));
+  if (nulls != 0) table.key.clear();
+  return {};
+}
 
 Result<bool> contents_differ(Workspace& workspace, const Object& table) {
   if (table.storage == Storage::Rows) return rows_differ(workspace, table);
@@ -128,17 +186,19 @@ Result<bool> contents_differ(Workspace& workspace, const Object& table) {
   return false;
 }
 
-Result<TableChange> stage_changed_rows(Workspace& workspace, Object table, std::size_t number) {
-  for (const char* const state : {kBefore, kAfter}) RQ_CHECK(discard_key_with_nulls(workspace, table, state));
+Result<TableChange> stage_changed_rows(Workspace& workspace, Compared states, Object table, std::size_t number) {
+  RQ_CHECK(discard_key_with_nulls(workspace, table));
   RQ_TRY(TableChange change, create_staging(workspace, table, table, number));
-  RQ_TRY(const std::int64_t old_count, copy_rows(workspace, change.old_rows, kBefore, is_absent(table, kAfter), 1));
+  RQ_TRY(const std::int64_t old_count,
+         copy_rows(workspace, change.old_rows, states.before, is_absent(table, states.after), 1));
   RQ_TRY(const std::int64_t new_count,
-         copy_rows(workspace, change.new_rows, kAfter, is_absent(table, kBefore), old_count + 1));
+         copy_rows(workspace, change.new_rows, states.after, is_absent(table, states.before), old_count + 1));
   RQ_TRY(change.summary.updated, pair_versions(workspace, change));
   change.summary.deleted = old_count - change.summary.updated;
   change.summary.inserted = new_count - change.summary.updated;
   RQ_CHECK(follow_rowids(workspace, change));
   if (table.key.empty()) RQ_CHECK(count_remaining_copies(workspace, change));
+  if (!table.key.empty() && change.summary.updated > 0) RQ_CHECK(mark_changed_columns(workspace, change));
   return change;
 }
 
@@ -156,6 +216,11 @@ Result<TableChange> stage_whole_table(Workspace& workspace, const Object* before
     RQ_TRY(change.summary.inserted, copy_rows(workspace, change.new_rows, kAfter, "1", change.summary.deleted + 1));
     RQ_CHECK(follow_rowids(workspace, change));
   }
+  if (before == nullptr || after == nullptr) return change;
+  RQ_TRY(change.restores_columns, only_lost_columns(workspace, *before, *after));
+  if (change.restores_columns && !before->key.empty())
+    RQ_CHECK(workspace.run(compose("UPDATE $1 SET rq_changed = '$2'; DELETE FROM $3",
+                                   {change.old_rows.name, change.dropped_columns(), change.new_rows.name})));
   return change;
 }
 

@@ -37,7 +37,7 @@ Result<> maintain_index(Workspace& workspace, const Plan& plan, const Object& in
   RQ_TRY(const bool written, existed && !created ? contents_differ(workspace, index) : Result<bool>(created));
   const TableChange* const content = plan.change_of(index.argument("content"));
   const Object* const source = plan.resulting(index.argument("content"));
-  if (!written && content == nullptr && (source == nullptr || source->type != "view")) return {};
+  if ((!written || plan.has_runs) && content == nullptr && (source == nullptr || source->type != "view")) return {};
   RQ_TRY(const bool matched, existed ? matches_content(workspace, index, kBefore) : Result<bool>(true));
   RQ_TRY(const bool matches, created ? Result<bool>(true) : matches_content(workspace, index, kPresent));
   const bool replaced = content != nullptr && !content->keeps_table();

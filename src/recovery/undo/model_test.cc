@@ -41,6 +41,17 @@ class Generator {
     return sql;
   }
 
+  // Changes no key, unless b is a part of it.
+  std::string update(const std::string& table) {
+    return compose(pick({"UPDATE $1 SET a = $2;", "UPDATE $1 SET p = NULL, a = iif(k % 2, a, $2) WHERE k + 0 <= $3;",
+                         "UPDATE $1 SET b = b + 20 WHERE k + 0 >= $3;"}),
+                   {table, value(), key()});
+  }
+
+  std::string update_of_z(const std::string& table) {
+    return compose("UPDATE $1 SET z = $2 WHERE k + 0 BETWEEN $3 AND $3 + 3;", {table, value(), key()});
+  }
+
   std::string schema_change() {
     return compose(
         pick({"DROP TABLE $1;", "DROP TABLE $1; DROP TABLE $1_text;", "ALTER TABLE $1 ADD c DEFAULT 5;",
@@ -133,12 +144,13 @@ class Generator {
 };
 
 // `test` returns whether its case was significant, which a part of the seeds must be.
-void for_each_seed(const std::function<bool(Generator&, const std::string& setup)>& test) {
+void for_each_seed(std::uint64_t seeds, const std::function<bool(Generator&, const std::string& setup)>& test) {
   const auto number = [](const char* name, std::uint64_t standard) {
     const char* const text = std::getenv(name);  // NOLINT(concurrency-mt-unsafe): nothing sets variables
     return text == nullptr ? standard : std::stoull(text);
   };
-  const std::uint64_t first = number("RQ_MODEL_SEED", 1), last = number("RQ_MODEL_SEED", number("RQ_MODEL_SEEDS", 100));
+  const std::uint64_t first = number("RQ_MODEL_SEED", 1),
+                      last = number("RQ_MODEL_SEED", number("RQ_MODEL_SEEDS", seeds));
   std::uint64_t significant = 0;
   for (std::uint64_t seed = first; seed <= last && !testing::Test::HasFailure(); ++seed) {
     Generator generator(seed);
@@ -157,7 +169,7 @@ Report expect_report(TestDatabase& db, const Options& options = {}) {
 }
 
 TEST(UndoModel, UndoingTheLastWriteGivesTheEarlierDump) {
-  for_each_seed([](Generator& generator, const std::string& setup) {
+  for_each_seed(100, [](Generator& generator, const std::string& setup) {
     TestDatabase db("");
     db.run(setup);
     const std::string earlier = db.dump();
@@ -175,7 +187,7 @@ TEST(UndoModel, UndoingTheLastWriteGivesTheEarlierDump) {
 }
 
 TEST(UndoModel, TheResultIsAsIfOnlyTheUnrelatedLaterWritesHadRun) {
-  for_each_seed([](Generator& generator, const std::string& setup) {
+  for_each_seed(100, [](Generator& generator, const std::string& setup) {
     TestDatabase db(""), expected("");
     const std::string write = generator.writes();
     generator.use_range(1000);
@@ -196,37 +208,173 @@ TEST(UndoModel, TheResultIsAsIfOnlyTheUnrelatedLaterWritesHadRun) {
   });
 }
 
-TEST(UndoModel, RowsOfRelatedLaterWritesAreNeverOverwrittenOrOrphaned) {
-  for_each_seed([](Generator& generator, const std::string& setup) {
+// Gives each row a name in a new column z, and removes the triggers that would log what later writes saw.
+std::string with_z(std::string setup) {
+  for (const char* const table : {"t0", "t1", "t2"})
+    setup += compose(
+        "DROP TRIGGER $1_log1; DROP TRIGGER $1_log2; ALTER TABLE $1 ADD z DEFAULT 7;"
+        "ALTER TABLE $1 ADD last; UPDATE $1 SET z = '$1.' || k;",
+        {table});
+  return setup;
+}
+
+bool has_key_k(TestDatabase& db, const std::string& table) {
+  return db.rows("SELECT name FROM pragma_table_info('" + table + "') WHERE pk") == Strings{"'k"};
+}
+
+// SQLite itself can leave a violation in a table that refers to itself.
+bool has_orphans(TestDatabase& db) { return !db.rows("PRAGMA foreign_key_check").empty(); }
+
+// The writes that must be kept run in both databases, and the mistakes only in `db`.
+struct Twins {
+  explicit Twins(const std::string& setup) { keep(setup); }
+
+  void keep(const std::string& sql) {
+    db.run(sql);
+    expected.run(sql);
+  }
+
+  bool expect_equal_after_undo(Generator& generator, const std::string& meanwhile) {
+    const Report report = expect_report(db, {.skip_conflicts = generator.pick({"skip", "fail"}) == "skip"});
+    keep(meanwhile);
+    EXPECT_EQ(db.run(db.script), "");
+    EXPECT_EQ(db.dump(TestDatabase::Rowids::Ignored), expected.dump(TestDatabase::Rowids::Ignored));
+    return report.has_script;
+  }
+
+  TestDatabase db{""}, expected{""};
+};
+
+TEST(UndoModel, WritesToOtherColumnsAreKeptWheneverTheyRun) {
+  for_each_seed(40, [](Generator& generator, const std::string& setup) {
+    Twins twins(with_z(setup));
+    const std::string table = generator.pick({"t0", "t1", "t2"});
+    if (!has_key_k(twins.db, table) || has_orphans(twins.db)) return false;
+    const bool range = generator.pick({"one", "range"}) == "range";
+    if (!range) twins.db.write(generator.update(table));
+    for (int i = 0; range && i < 3; ++i) {
+      twins.keep(generator.update_of_z(table));
+      EXPECT_TRUE(twins.db.write_in_range(generator.update(table)));
+    }
+    twins.keep(generator.update_of_z(table));
+    return twins.expect_equal_after_undo(generator, generator.update_of_z(table));
+  });
+}
+
+TEST(UndoModel, ARangeIsUndoneWithoutTheUnrelatedWritesWithinIt) {
+  for_each_seed(25, [](Generator& generator, const std::string& setup) {
+    Twins twins(setup);
+    if (has_orphans(twins.db)) return false;
+    for (int i = 0; i < 3; ++i) {
+      generator.use_range(100);
+      const Result<> added = twins.db.write_in_range(generator.writes());
+      EXPECT_TRUE(added) << added.error().text();
+      generator.use_range(1000);
+      twins.keep(i == 0 ? generator.rows() : generator.writes());
+    }
+    twins.keep("UPDATE sqlite_sequence SET seq = 5000");  // the undo of a range leaves the counters
+    twins.keep(generator.pick({"", "VACUUM", "ALTER TABLE t1 ADD c TEXT DEFAULT 5"}));
+    return twins.expect_equal_after_undo(generator, generator.writes());
+  });
+}
+
+TEST(UndoModel, ADroppedColumnReturnsAsIfItHadStayed) {
+  for_each_seed(50, [](Generator& generator, const std::string& setup) {
+    Twins twins(with_z(setup));
+    const std::string table = generator.pick({"t0", "t1", "t2"});
+    EXPECT_EQ(twins.db.write("ALTER TABLE " + table + " DROP z"), "");
+    std::array<std::string, 2> later;
+    if (has_key_k(twins.db, table))
+      for (std::string& sql : later)
+        sql = compose("$1 DELETE FROM $2 WHERE k = $3;",
+                      {generator.update(table), table, generator.pick({"101", "107"})});
+    generator.use_range(1000);
+    for (std::string& sql : later) sql += generator.rows();
+    twins.keep(later[0]);
+    return twins.expect_equal_after_undo(generator, later[1]);
+  });
+}
+
+// Applies a script that skips conflicts, planned either before or after the later writes. Only the former may fail.
+void skip_around(TestDatabase& db, Generator& generator, const std::function<void()>& later) {
+  const bool planned_before = generator.pick({"before", "after"}) == "before";
+  if (planned_before) expect_report(db, {.skip_conflicts = true});
+  later();
+  if (has_orphans(db)) return;
+  if (!planned_before) expect_report(db, {.skip_conflicts = true});
+  const std::string present = db.dump(), error = db.run(db.script);
+  EXPECT_TRUE(error.empty() || (planned_before && error.starts_with("nothing was undone") && db.dump() == present))
+      << error;
+  EXPECT_FALSE(has_orphans(db));
+  EXPECT_EQ(db.rows("PRAGMA integrity_check"), Strings{"'ok"});
+}
+
+Strings cells_of(TestDatabase& db) {
+  Strings cells;
+  for (const char* const table : {"t0", "t1", "t2"})
+    for (const char* const column : {"p", "a", "b"})
+      std::ranges::move(db.rows(compose("SELECT '$1.$2', k, $2 FROM $1", {table, column})), std::back_inserter(cells));
+  return cells;
+}
+
+TEST(UndoModel, ValuesOfRelatedLaterWritesAreNeverOverwrittenOrOrphaned) {
+  for_each_seed(100, [](Generator& generator, const std::string& setup) {
     TestDatabase db("");
-    const auto rows = [&db] {
-      return db.rows(
-          "SELECT 0, k, p, a, b FROM t0 UNION ALL SELECT 1, k, p, a, b FROM t1 UNION ALL "
-          "SELECT 2, k, p, a, b FROM t2");
-    };
     db.run(setup);
-    // SQLite itself can leave a violation in a table that refers to itself.
-    const auto has_orphans = [&db] { return !db.rows("PRAGMA foreign_key_check").empty(); };
-    if (has_orphans()) return false;
+    if (has_orphans(db)) return false;
     db.write(generator.writes());
     expect_report(db);
-    const std::string outdated = db.script;
-    const Strings written = rows();
-    db.run(generator.writes());
-    if (has_orphans()) return false;
-    Strings later = rows();
-    std::erase_if(later, [&](const std::string& row) { return std::ranges::count(written, row) > 0; });
-    const std::string present = db.dump();
-    const Report report = expect_report(db, {.skip_conflicts = true});
-    if (!report.conflicts.empty()) {
-      EXPECT_NE(db.run(outdated), "");
-      EXPECT_EQ(db.dump(), present);
-    }
-    EXPECT_EQ(db.run(db.script), "");
-    for (const std::string& row : later) EXPECT_EQ(std::ranges::count(rows(), row), 1) << row;
-    EXPECT_EQ(db.rows("PRAGMA foreign_key_check"), Strings());
-    EXPECT_EQ(db.rows("PRAGMA integrity_check"), Strings{"'ok"});
-    return !report.conflicts.empty();
+    const std::string strict = db.script;
+    const Strings written = cells_of(db);
+    Strings later;
+    bool has_conflicts = false;
+    skip_around(db, generator, [&] {
+      db.run(generator.writes());
+      later = cells_of(db);
+      const std::string present = db.dump(), skipping = db.script;
+      has_conflicts = !expect_report(db).conflicts.empty();
+      db.script = skipping;
+      EXPECT_TRUE(!has_conflicts || (!db.run(strict).empty() && db.dump() == present));
+    });
+    const Strings result = cells_of(db);
+    std::erase_if(later, [&](const std::string& cell) { return std::ranges::count(written, cell) > 0; });
+    for (const std::string& cell : later) EXPECT_EQ(std::ranges::count(result, cell), 1) << cell;
+    return has_conflicts;
+  });
+}
+
+TEST(UndoModel, ARestoredValueAndALaterOneNeverViolateAConstraintTogether) {
+  for_each_seed(40, [](Generator& generator, const std::string& /*setup*/) {
+    TestDatabase db("CREATE TABLE t(k INTEGER PRIMARY KEY, a, z" +
+                    generator.pick({", CHECK (a <> z));", ", UNIQUE(a, z) ON CONFLICT REPLACE);",
+                                    ", g AS (a * z) UNIQUE);", "); CREATE UNIQUE INDEX i ON t(a) WHERE z < 3;"}) +
+                    "INSERT INTO t VALUES(1, 1, 5), (2, 1, 6), (3, 2, 7), (4, 2, 8)");
+    db.write("UPDATE t SET a = 10 + k WHERE k > " + generator.pick({"0", "1"}));
+    Strings later;
+    skip_around(db, generator, [&] {
+      db.run(compose("UPDATE OR IGNORE t SET z = $1", {generator.pick({"1", "2", "min(k, 3)", "iif(k < 3, 1, z)"})}));
+      later = db.rows("SELECT k, z FROM t ORDER BY k");
+    });
+    EXPECT_EQ(db.rows("SELECT k, z FROM t ORDER BY k"), later);
+    return db.rows("SELECT DISTINCT a > 10 FROM t WHERE k > 1").size() == 2;
+  });
+}
+
+TEST(UndoModel, AParentAndItsChildrenReturnTogetherOrNotAtAll) {
+  for_each_seed(30, [](Generator& generator, const std::string& setup) {
+    TestDatabase db("");
+    db.run(with_z(setup));
+    if (has_orphans(db)) return false;
+    db.must(
+        "CREATE TABLE pairs AS SELECT t0.z AS parent, t1.z AS child FROM t0 JOIN t1 ON t1.p = t0.k UNION ALL "
+        "SELECT t1.z, t2.z FROM t1 JOIN t2 ON t2.p = t1.k;"
+        "CREATE VIEW names AS SELECT z FROM t0 UNION SELECT z FROM t1 UNION SELECT z FROM t2");
+    db.write("DELETE FROM t2; DELETE FROM t1; DELETE FROM t0");
+    skip_around(db, generator, [&] {
+      db.must(compose("INSERT INTO t$1(k, b) VALUES(102, 50), (50, 103)", {generator.pick({"0", "1", "2"})}));
+    });
+    EXPECT_EQ(db.rows("SELECT * FROM pairs WHERE (parent IN names) <> (child IN names)"), Strings());
+    return db.rows("SELECT DISTINCT parent IN names FROM pairs").size() == 2;
   });
 }
 

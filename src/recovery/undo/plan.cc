@@ -72,23 +72,43 @@ class Planner {
 
   Result<> compare_rows(const Object& table) {
     if (table.storage != Storage::Rows && table.storage != Storage::Opaque) return {};
-    RQ_TRY(const bool differ, contents_differ(workspace_, table));
+    RQ_TRY(const bool differ, plan_.has_runs ? changed_in_runs(table) : contents_differ(workspace_, table));
     if (!differ) return {};
     RQ_CHECK(check_is_readable(table));
     RQ_CHECK(check_still_fits(table));
     const Object& present = *plan_.present.find(table);
+    Columns computed;
     for (const Column& column : writable_columns(present))
-      if (find_column(table.columns, column.name) == nullptr) RQ_CHECK(add_later_column(table, column));
-    RQ_TRY(plan_.tables.emplace_back(), stage_changed_rows(workspace_, present, plan_.tables.size() + 1));
+      if (find_column(table.columns, column.name) == nullptr) RQ_CHECK(add_later_column(table, column, computed));
+    const Compared states = plan_.has_runs ? Compared{kRangeBefore, kRangeAfter} : Compared();
+    RQ_TRY(plan_.tables.emplace_back(), stage_changed_rows(workspace_, states, present, plan_.tables.size() + 1));
+    for (const Column& column : computed)
+      for (const StagedRows* const rows : {&plan_.tables.back().old_rows, &plan_.tables.back().new_rows})
+        RQ_CHECK(workspace_.run(compose("UPDATE $1 SET $2 = $3 WHERE rq_changed IS NULL",
+                                        {rows->name, quoted_name(column.name), default_of(workspace_, column)})));
     trigger_owners_.insert(lower_case(table.name));
     return {};
   }
 
-  Result<> add_later_column(const Object& table, const Column& column) {
-    for (const char* const state : {kBefore, kAfter})
-      RQ_CHECK(workspace_.run(compose("ALTER TABLE $1 ADD COLUMN $2 $3 DEFAULT $4",
-                                      {table.in(state), quoted_name(column.name), column.type,
-                                       column.default_value.empty() ? "NULL" : column.default_value})));
+  Result<bool> changed_in_runs(const Object& table) {
+    RQ_TRY(const auto columns,
+           workspace_.rows(compose("PRAGMA $1.table_info($2)", {kRangeAfter, quoted_name(table.name)})));
+    return !columns.empty();
+  }
+
+  // SQLite adds only a constant default to a table that has rows. Any other must be computed for each staged row.
+  Result<> add_later_column(const Object& table, const Column& column, Columns& computed) {
+    const std::string clause = "DEFAULT " + (column.default_value.empty() ? "NULL" : column.default_value);
+    const bool constant =
+        workspace_.run("CREATE TABLE temp.rq_undo_probe AS SELECT 1; ALTER TABLE temp.rq_undo_probe ADD c " + clause)
+            .has_value();
+    RQ_CHECK(workspace_.run("DROP TABLE temp.rq_undo_probe"));
+    if (!constant) computed.push_back(column);
+    Strings states{kBefore, kAfter};
+    if (plan_.has_runs) states.insert(states.end(), {kRangeBefore, kRangeAfter});
+    for (const std::string& state : states)
+      RQ_CHECK(workspace_.run(compose("ALTER TABLE $1 ADD COLUMN $2 $3 $4", {table.in(state), quoted_name(column.name),
+                                                                             column.type, constant ? clause : ""})));
     report_.notes.push_back(
         compose("column $1 of $2 was added later; restored rows get its default", {column.name, table.name}));
     return {};
@@ -166,10 +186,20 @@ const Object* Plan::resulting(std::string_view name) const {
   return drop.find(name) != nullptr ? nullptr : present.find(name);
 }
 
-Result<Plan> make_plan(Workspace& workspace, const Options& options, Report& report) {
-  Plan plan{.skipped = options.skip_tables};
+Result<Plan> read_schemas(Workspace& workspace, const Options& options) {
+  Plan plan{
+      .skipped = options.skip_tables, .skips_conflicts = options.skip_conflicts, .has_runs = !options.runs.empty()};
   RQ_TRY(plan.before, read_schema(workspace, kBefore));
   RQ_TRY(plan.after, read_schema(workspace, kAfter));
+  for (const Schema* const schema : {&plan.before, &plan.after})
+    for (const Object& object : schema->objects)
+      if (plan.has_runs && !plan.skips(object.owner) && !(plan.before.has_same(object) && plan.after.has_same(object)))
+        return refuse(object.description() + kChangedInRange);
+  return plan;
+}
+
+Result<Plan> make_plan(Workspace& workspace, const Options& options, Report& report) {
+  RQ_TRY(Plan plan, read_schemas(workspace, options));
   RQ_TRY(plan.present, read_schema(workspace, kPresent));
   for (const std::string& name : plan.skipped) {
     if (plan.before.find(name) == nullptr && plan.after.find(name) == nullptr)

@@ -7,9 +7,15 @@
 
 namespace rq::undo {
 
+inline constexpr const char* kChangedInRange =
+    " changed within a range that also has other writes; split the range at that change, and begin with the newest "
+    "part";
+
 struct Plan {
   Schema before, after, present;
   Strings skipped;  // tables
+  bool skips_conflicts = false;
+  bool has_runs = false;  // the states before and after also differ by writes that must be kept
   // The script drops and creates these. They include the triggers of the changed tables, so that none fires.
   Schema drop, create;
   std::vector<TableChange> tables;
@@ -19,6 +25,7 @@ struct Plan {
   const Object* resulting(std::string_view name) const;        // as it is after the script, or null
 };
 
+Result<Plan> read_schemas(Workspace& workspace, const Options& options);  // a plan without changes
 // Adds the changes of the schema, and notes, to the report.
 Result<Plan> make_plan(Workspace& workspace, const Options& options, Report& report);
 

@@ -10,22 +10,6 @@ namespace {
 // An omitted row can put others in conflict, which the next round finds.
 constexpr int kRoundsMax = 100;
 
-// A change of the primary key looks like a deletion and an insertion. Reversing only one of them would duplicate or
-// lose the row.
-Steps other_halves(const TableChange& change, const std::string& numbers) {
-  const Object& table = change.old_rows.table;
-  Columns values = writable_columns(table);
-  std::erase_if(values, [&](const Column& column) { return find_column(table.key, column.name) != nullptr; });
-  if (values.empty() && !table.rowid.empty()) values.push_back({.name = "rq_rowid"});
-  if (values.empty() || !change.keeps_table() || change.summary.inserted == 0 || change.summary.deleted == 0) return {};
-  const auto check = [&](const StagedRows& rows, const StagedRows& omitted) {
-    return Step{
-        compose("$1 IN (SELECT $1 FROM $2 u WHERE rq_n IN ($3))", {fingerprint(values, "u"), omitted.name, numbers}),
-        "may be a row in conflict under another key", &rows};
-  };
-  return {check(change.old_rows, change.new_rows), check(change.new_rows, change.old_rows)};
-}
-
 class Rehearsal {
  public:
   Rehearsal(Workspace& workspace, const Plan& plan, Report& report)
@@ -33,7 +17,7 @@ class Rehearsal {
 
   Result<> run(const Steps& steps) {
     for (int round = 0; round < kRoundsMax; ++round) {
-      if (failed_.empty()) RQ_CHECK(attempt(steps));
+      RQ_CHECK(attempt(steps));
       if (failed_.empty()) return {};
       RQ_CHECK(omit_failed());
     }
@@ -46,12 +30,13 @@ class Rehearsal {
     RQ_TRY(const Strings planned, rowid_sums());
     RQ_CHECK(workspace_.run("SAVEPOINT rehearsal"));
     for (const Step& step : steps) {
+      if (!step.rehearsed) continue;
       if (!step.is_check() && !failed_.empty()) break;
       RQ_CHECK(step.is_check() ? check(step) : workspace_.run(step.sql));
     }
     RQ_TRY(const Strings assigned, rowid_sums());
     for (std::size_t i = 0; failed_.empty() && i < planned.size(); ++i)
-      if (assigned[i] != planned[i])
+      if (assigned[i] != planned[i] && !plan_.tables[i].restores_columns)
         report_.notes.push_back("some restored rows of " + plan_.tables[i].summary.name +
                                 " get new rowids, because other rows have theirs; no column is affected");
     return workspace_.run("ROLLBACK TO rehearsal; RELEASE rehearsal");
@@ -75,24 +60,29 @@ class Rehearsal {
       return fails != 0 ? refuse(step.problem) : Result<>();
     }
     const TableChange* const change = plan_.change_of(step.rows->table.name);
-    RQ_TRY(const auto rows, workspace_.rows(compose("SELECT rq_n, $1 FROM $2 u WHERE $3",
-                                                    {step.rows->label(), step.rows->name, step.sql})));
+    RQ_TRY(const auto rows,
+           workspace_.rows(compose("SELECT rq_n, $1, iif($4, NULL, rq_group) FROM $2 u WHERE $3",
+                                   {step.rows->label(), step.rows->name, step.sql, step.already_undone})));
     for (const Strings& row : rows) {
+      const std::string& problem = step.is_check() ? step.problem : change->grouped.at(std::stoll(row[0]));
       if (change->drops)
         return refuse(compose("it created or altered table $1, which has a conflict in row ($2): $3",
-                              {change->summary.name, row[1], step.problem}));
+                              {change->summary.name, row[1], problem}));
       if (!reported_.emplace(change, row[0]).second) continue;
+      if (!row[2].empty()) groups_.insert(row[2]);
       failed_[change].push_back(row[0]);
-      report_.conflicts.push_back({change->summary.name, row[1], step.problem});
+      report_.conflicts.push_back({change->summary.name, row[1], problem});
     }
     return {};
   }
 
   Result<> omit_failed() {
+    const std::string in_failed_group = "rq_group IN (" + list_of(groups_, ",", std::identity()) + ")";
+    for (const TableChange& change : plan_.tables)
+      for (const StagedRows* const rows : {&change.old_rows, &change.new_rows})
+        RQ_CHECK(check({.sql = in_failed_group, .rows = rows}));  // each row has a reason of its own
     for (const auto& [change, failed] : std::exchange(failed_, {})) {
       const std::string numbers = list_of(failed, ",", std::identity());
-      for (const Step& step : misdirected_children(plan_, *change, numbers)) RQ_CHECK(check(step));
-      for (const Step& step : other_halves(*change, numbers)) RQ_CHECK(check(step));
       for (const StagedRows* const rows : {&change->old_rows, &change->new_rows})
         RQ_CHECK(workspace_.run(compose("DELETE FROM $1 WHERE rq_n IN ($2)", {rows->name, numbers})));
     }
@@ -103,6 +93,7 @@ class Rehearsal {
   const Plan& plan_;
   Report& report_;
   std::map<const TableChange*, Strings> failed_;  // the numbers of the changes that have yet to be omitted
+  std::set<std::string> groups_;                  // of the failed changes
   std::set<std::pair<const TableChange*, std::string>> reported_;
 };
 

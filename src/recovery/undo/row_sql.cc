@@ -21,25 +21,42 @@ Columns writable_columns(const Object& table) {
   return columns;
 }
 
+std::string declarations(const Columns& columns) {
+  return list_of(columns, ", ", [](const Column& column) {
+    return quoted_name(column.name) + " " + column.affinity +
+           (column.collation == "BINARY" ? "" : " COLLATE " + quoted_name(column.collation));
+  });
+}
+
+std::string key_list(const Object& table) {
+  return list_of(table.key, ", ", [&](const Column& part) { return key_part(table, part); });
+}
+
 // Unlike a chain of AND, a CASE stays within SQLite's limit on the depth of expressions. Equal numbers can still
 // differ: in their type, or, without an affinity, in the sign of zero, which atan2() reveals.
-std::string same_values(const Columns& columns) {
+std::string same_values(const Columns& columns, std::string_view t, std::string_view u) {
   if (columns.empty()) return "1";
-  const auto differs = [](const Column& column) {
+  const auto differs = [&](const Column& column) {
     const std::string name = quoted_name(column.name);
-    std::string pattern = "WHEN +t.$1 IS NOT +u.$1 COLLATE BINARY";
-    if (column.affinity != "TEXT" && column.affinity != "REAL") pattern += " OR typeof(t.$1) <> typeof(u.$1)";
-    if (column.affinity == "BLOB") pattern += " OR (+t.$1 = 0 AND atan2(t.$1, -1) <> atan2(u.$1, -1))";
-    return compose(pattern + " THEN 0", {name});
+    std::string pattern = "WHEN +$2.$1 IS NOT +$3.$1 COLLATE BINARY";
+    if (column.affinity != "TEXT" && column.affinity != "REAL") pattern += " OR typeof($2.$1) <> typeof($3.$1)";
+    if (column.affinity == "BLOB") pattern += " OR (+$2.$1 = 0 AND atan2($2.$1, -1) <> atan2($3.$1, -1))";
+    return compose(pattern + " THEN 0", {name, t, u});
   };
   return "CASE " + list_of(columns, " ", differs) + " ELSE 1 END";
 }
 
-std::string same_identity(const Object& table) {
-  if (table.key.empty()) return compose("t.$1 = u.$1", {table.rowid});
+std::string same_identity(const Object& table, std::string_view t) {
+  if (table.key.empty()) return compose("$2.$1 = u.$1", {table.rowid, t});
   return list_of(table.key, " AND ", [&](const Column& part) {
-    return compose("t.$1 = u.$2", {key_part(table, part), quoted_name(part.name)});
+    return compose("$3.$1 = u.$2", {key_part(table, part), quoted_name(part.name), t});
   });
+}
+
+std::string is_absent(const Object& table, const char* state) {
+  return compose("NOT EXISTS (SELECT 1 FROM $1 t WHERE $2 AND $3)",
+                 {table.in(state), table.rowid.empty() ? same_identity(table) : compose("t.$1 = u.$1", {table.rowid}),
+                  same_values(writable_columns(table))});
 }
 
 std::string fingerprint(std::span<const Column> columns, std::string_view alias) {
@@ -54,14 +71,25 @@ std::string fingerprint(std::span<const Column> columns, std::string_view alias)
   return out + ")";
 }
 
+Columns StagedRows::all_columns() const {
+  Columns all{{.name = "rq_update"}, {.name = "rq_changed"}, {.name = "rq_complete"}, {.name = "rq_group"}};
+  if (!table.rowid.empty()) all.push_back({.name = "rq_rowid", .affinity = "INT"});
+  if (table.key.empty()) all.push_back({.name = "rq_copies"});
+  all.insert(all.end(), table.columns.begin(), table.columns.end());
+  return all;
+}
+
 std::string StagedRows::create() const {
-  const auto declare = [](const Column& column) {
-    return quoted_name(column.name) + " " + column.affinity +
-           (column.collation == "BINARY" ? "" : " COLLATE " + quoted_name(column.collation));
-  };
-  return compose("CREATE TABLE $1(rq_n INTEGER PRIMARY KEY, rq_update, $2$3$4)",
-                 {name, table.rowid.empty() ? "" : "rq_rowid INT, ", table.key.empty() ? "rq_copies, " : "",
-                  list_of(table.columns, ", ", declare)});
+  return compose("CREATE TABLE $1(rq_n INTEGER PRIMARY KEY, $2)", {name, declarations(all_columns())});
+}
+
+std::string StagedRows::position(const std::string& column) const {
+  return std::to_string(find_column(table.columns, column) - table.columns.data()) + ",";
+}
+
+std::string StagedRows::changes(const Strings& columns) const {
+  const auto listed = [this](const std::string& column) { return "instr(u.rq_changed, '," + position(column) + "')"; };
+  return "(u.rq_changed IS NULL OR " + list_of(columns, " OR ", listed) + ")";
 }
 
 std::string StagedRows::label() const {
@@ -82,8 +110,7 @@ std::string StagedRows::exists() const {
 
 std::string StagedRows::selects(std::string_view condition) const {
   if (!table.rowid.empty()) return compose("$1 IN (SELECT rq_rowid FROM $2 WHERE $3)", {table.rowid, name, condition});
-  const std::string key = list_of(table.key, ", ", [this](const Column& part) { return key_part(table, part); });
-  return compose("($1) IN (SELECT $1 FROM $2 WHERE $3)", {key, name, condition});
+  return compose("($1) IN (SELECT $1 FROM $2 WHERE $3)", {key_list(table), name, condition});
 }
 
 std::string StagedRows::copies_in(const char* state) const {

@@ -73,7 +73,8 @@ class TableReader {
 
   Result<> read_columns() {
     RQ_TRY(const auto strict, query("SELECT 1 FROM pragma_table_list($1) WHERE schema = $2 AND strict"));
-    RQ_TRY(const auto columns, query("SELECT name, type, dflt_value, hidden, pk FROM pragma_table_xinfo($1, $2)"));
+    RQ_TRY(const auto columns,
+           query("SELECT name, type, dflt_value, hidden, pk, \"notnull\" FROM pragma_table_xinfo($1, $2)"));
     for (const Strings& row : columns) {
       RQ_TRY(const std::string collation, workspace_.collation(state_, table_.name, row[0]));
       table_.columns.push_back({.name = row[0],
@@ -81,7 +82,8 @@ class TableReader {
                                 .affinity = affinity_of(row[1], !strict.empty()),
                                 .collation = collation,
                                 .default_value = row[2],
-                                .generated = row[3] != "0"});
+                                .generated = row[3] != "0",
+                                .required = row[5] != "0"});
       if (row[4] != "0") table_.key.push_back(table_.columns.back());
     }
     return {};
@@ -112,9 +114,13 @@ class TableReader {
   }
 
   Result<> read_unique_indexes() {
-    RQ_TRY(const auto parts, query("SELECT x.name, i.partial OR x.cid < 0 FROM pragma_index_list($1, $2) i, "
-                                   "pragma_index_info(i.name, $2) x WHERE i.\"unique\""));
+    RQ_TRY(const auto parts,
+           query("SELECT x.name, i.partial OR x.cid < 0, i.name, x.coll FROM pragma_index_list($1, $2) i, "
+                 "pragma_index_xinfo(i.name, $2) x WHERE x.key AND i.\"unique\""));
     const bool expressions = std::ranges::any_of(parts, [](const Strings& part) { return part[1] == "1"; });
+    for (const Strings& part : parts) table_.unique_keys[part[2]].push_back({.name = part[0], .collation = part[3]});
+    for (const Strings& part : parts)
+      if (part[1] == "1") table_.unique_keys.erase(part[2]);
     Columns needed;
     for (Column& column : table_.columns) {
       const bool indexed = std::ranges::any_of(parts, [&](const Strings& part) { return part[0] == column.name; });
@@ -146,6 +152,15 @@ bool is_shadow_of(const Object& owner, const Object& table, bool declared) {
 const Column* find_column(const Columns& columns, std::string_view name) {
   const auto found = std::ranges::find_if(columns, [&](const Column& one) { return equal_but_case(one.name, name); });
   return found == columns.end() ? nullptr : &*found;
+}
+
+std::string default_of(Workspace& workspace, const Column& column) {
+  const std::string& text = column.default_value;
+  if (text.empty() || equal_but_case(text, "null")) return "NULL";
+  sql::TokenCursor tokens(text);
+  const std::optional<std::string> name = tokens.take_name();  // as a default, an identifier is a string
+  if (name && tokens.at_end() && (text.front() == '"' || !workspace.run("SELECT " + text))) return quoted_text(*name);
+  return text + (text.find("--") == std::string::npos ? "" : "\n");
 }
 
 const Object* Schema::find(std::string_view name, std::string_view type) const {

@@ -12,11 +12,12 @@ namespace rq::undo {
 
 struct Column {
   std::string name, type, affinity, collation = "BINARY", default_value;
-  bool generated = false;
-  bool unique = false;  // a change of its value may collide with another row
+  bool generated = false, required = false;  // the latter: NOT NULL
+  bool unique = false;                       // a change of its value may collide with another row
 };
 using Columns = std::vector<Column>;
 const Column* find_column(const Columns& columns, std::string_view name);
+std::string default_of(Workspace& workspace, const Column& column);  // as an expression
 
 struct ForeignKey {
   std::string parent;
@@ -37,6 +38,7 @@ struct Object {
   Columns key;        // with the collations of the primary key; empty: there is none
   std::string rowid;  // a name for the rowid, if it exists and is not the key
   std::vector<ForeignKey> foreign_keys;
+  std::map<std::string, Columns> unique_keys;  // by index, with its collations; not partial or on expressions
   // Of a virtual table:
   std::string module;
   std::map<std::string, std::string> arguments;  // those of the form name=value

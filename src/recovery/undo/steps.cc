@@ -8,9 +8,14 @@ namespace {
 void add_row_preconditions(const TableChange& change, Steps& steps) {
   const StagedRows &old_rows = change.old_rows, &new_rows = change.new_rows;
   const Object& table = new_rows.table;
+  const std::string undone = table.key.empty() || !change.keeps_table()
+                                 ? "0"
+                                 : compose("EXISTS (SELECT 1 FROM $1 o, $2 t WHERE o.rq_n = u.rq_n AND $3 AND $4)",
+                                           {old_rows.name, table.in(kPresent), same_identity(table),
+                                            same_values(table.columns, "t", "o")});
   if (change.summary.inserted + change.summary.updated > 0)
-    steps.push_back({"NOT " + new_rows.exists(), "has been changed or deleted since", &new_rows});
-  if (change.drops)
+    steps.push_back({"NOT " + new_rows.exists(), "has been changed or deleted since", &new_rows, {}, undone});
+  if (change.drops && !change.restores_columns)
     steps.push_back(
         {compose("(SELECT count(*) FROM $1) > (SELECT count(*) FROM $2)", {table.in(kPresent), new_rows.name}),
          table.description() + ", which the write created or altered, has later rows"});
@@ -25,7 +30,10 @@ void add_row_preconditions(const TableChange& change, Steps& steps) {
   }
   steps.push_back({compose("rq_n NOT IN (SELECT rq_n FROM $1) AND EXISTS (SELECT 1 FROM $2 t WHERE $3)",
                            {new_rows.name, table.in(kPresent), same_identity(table)}),
-                   "a row with this key has been inserted since", &old_rows});
+                   "a row with this key has been inserted since",
+                   &old_rows,
+                   {},
+                   undone});
 }
 
 void add_removal(const StagedRows& rows, Steps& steps) {
@@ -45,15 +53,16 @@ void add_restoration(const TableChange& change, Phases& phases) {
     phases.rows.push_back({compose("UPDATE OR IGNORE $1 AS t SET ($2) = ($3) FROM $4 u WHERE u.rq_update AND $5",
                                    {target, names, column_list(columns, "u."), rows.name, rows.is_at()})});
   const bool has_rowid = !table.rowid.empty();
-  if (has_rowid)  // a later row may have taken it
-    phases.rows.push_back(
-        {compose("UPDATE $1 AS u SET rq_rowid = rq_n + max((SELECT max($2) FROM $3), (SELECT max(rq_rowid) FROM $1)) "
-                 "WHERE NOT rq_update AND EXISTS (SELECT 1 FROM $3 t WHERE $4)",
-                 {rows.name, table.rowid, target, rows.is_at()})});
+  if (has_rowid)  // a later row, which may be staged too, may have taken it
+    phases.rows.push_back({compose(
+        "UPDATE $1 AS u SET rq_rowid = rq_n + max((SELECT coalesce(max($2), 0) FROM $3), (SELECT max(rq_rowid) "
+        "FROM $1)) WHERE NOT rq_update AND (EXISTS (SELECT 1 FROM $3 t WHERE $4) OR rq_n NOT IN (SELECT "
+        "max(rq_n) FROM $1 GROUP BY rq_rowid))",
+        {rows.name, table.rowid, target, rows.is_at()})});
   phases.rows.push_back(
       {compose("INSERT OR IGNORE INTO $1($2$4) SELECT $3$4 FROM $5 WHERE NOT rq_update ORDER BY rq_n",
                {target, has_rowid ? table.rowid + ", " : "", has_rowid ? "rq_rowid, " : "", names, rows.name})});
-  phases.postconditions.push_back({"NOT " + rows.exists(), "would now violate a constraint, such as UNIQUE", &rows});
+  phases.postconditions.push_back({"NOT " + rows.exists(), kViolatesConstraint, &rows});
 }
 
 void add_schema_steps(const Plan& plan, Phases& phases) {
@@ -76,16 +85,19 @@ Result<Steps> make_steps(Workspace& workspace, const Plan& plan, Report& report)
   add_schema_steps(plan, phases);
   for (const TableChange& change : plan.tables) {
     const TableSummary& summary = change.summary;
-    add_row_preconditions(change, phases.preconditions);
+    add_row_preconditions(change, phases.row_checks);
+    add_merge_steps(workspace, change, phases, report);
     if (change.keeps_table() && summary.inserted + summary.updated > 0) add_removal(change.new_rows, phases.rows);
-    if (summary.deleted + summary.updated > 0) add_restoration(change, phases);
+    if (summary.deleted + summary.updated > 0 || change.restores_columns) add_restoration(change, phases);
   }
   RQ_CHECK(add_full_text_steps(workspace, plan, phases));
   RQ_CHECK(add_counter_steps(workspace, plan, phases, report));
   RQ_CHECK(add_foreign_key_checks(workspace, plan, phases));
+  if (plan.skips_conflicts) add_skip_steps(plan, phases, report);
   Steps steps;
-  for (const Steps* const phase : {&phases.preconditions, &phases.prepare, &phases.drop, &phases.create_tables,
-                                   &phases.rows, &phases.create_others, &phases.finish, &phases.postconditions})
+  for (const Steps* const phase :
+       {&phases.preconditions, &phases.merge, &phases.skip, &phases.row_checks, &phases.prepare, &phases.drop,
+        &phases.create_tables, &phases.rows, &phases.create_others, &phases.finish, &phases.postconditions})
     steps.insert(steps.end(), phase->begin(), phase->end());
   return steps;
 }

@@ -9,11 +9,15 @@
 
 namespace rq::undo {
 
+inline constexpr const char* kViolatesConstraint = "would now violate a constraint, such as UNIQUE";
+
 struct Step {
   std::string sql;                   // a statement, or for a check the condition under which it fails
   std::string problem = {};          // empty: not a check
   const StagedRows* rows = nullptr;  // the condition is tested for each of these, as u
   std::string changes = {};          // how many rows the statement must change, if no check would notice its failure
+  std::string already_undone = "0";  // u fails the check, but is as before the write, so its group can be undone
+  bool rehearsed = true;
 
   bool is_check() const { return !problem.empty(); }
 };
@@ -21,7 +25,9 @@ using Steps = std::vector<Step>;
 
 // In the order of execution.
 struct Phases {
-  Steps preconditions, prepare, drop, create_tables, rows, create_others, finish, postconditions;
+  Steps preconditions, merge, skip, row_checks, prepare, drop, create_tables, rows, create_others, finish,
+      postconditions;
+  Steps forecasts;  // not a phase: checks that find, before any change, rows that would fail a postcondition
 };
 
 // Adds the changes of counters, and notes, to the report.
@@ -32,9 +38,16 @@ Result<> add_database_checks(Workspace& workspace, const Plan& plan, Phases& pha
 Result<> add_foreign_key_checks(Workspace& workspace, const Plan& plan, Phases& phases);
 Result<> add_full_text_steps(Workspace& workspace, const Plan& plan, Phases& phases);
 Result<> add_counter_steps(Workspace& workspace, const Plan& plan, Phases& phases, Report& report);
+void add_merge_steps(Workspace& workspace, const TableChange& change, Phases& phases, Report& report);
+void add_skip_steps(const Plan& plan, Phases& phases, const Report& report);
 
-// Checks for the old rows that would refer to another row than they did, if the changes of `parent` with these
-// numbers were omitted. They apply to the state before the script.
-Steps misdirected_children(const Plan& plan, const TableChange& parent, const std::string& numbers);
+// Changes that depend on each other.
+struct Link {
+  const TableChange *child = nullptr, *parent = nullptr;
+  std::string child_reason, parent_reason;  // for TableChange::grouped
+  std::string pairs;                        // a query for the rq_n of both
+};
+std::vector<Link> foreign_key_links(const Plan& plan);
+Result<> assign_groups(Workspace& workspace, Plan& plan);  // before make_steps()
 
 }  // namespace rq::undo

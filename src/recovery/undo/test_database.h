@@ -57,7 +57,18 @@ class TestDatabase {
     return error;
   }
 
+  // The same for one of several, between which other writes may run.
+  Result<> write_in_range(const std::string& sql) {
+    const std::string before = image();
+    if (runs_.empty()) before_ = before;
+    runs_ = dir_ + "/";
+    run(sql);
+    after_ = image();
+    return add_run({.before = save("before", before), .after = save("after", after_), .runs = runs_});
+  }
+
   Result<Report> undo(Options options = {}) {
+    options.runs = runs_;
     options.before = save("before", before_);
     options.after = save("after", after_);
     options.present = save("present", image());
@@ -139,7 +150,7 @@ class TestDatabase {
 
   std::string dir_ = testing::TempDir() + "undo-XXXXXX";
   sqlite3* db_ = nullptr;
-  std::string before_, after_;
+  std::string before_, after_, runs_;
 };
 
 }  // namespace rq::undo

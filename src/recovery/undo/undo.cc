@@ -12,7 +12,8 @@ Result<Report> plan_and_write(const Options& options, const Sink& sink) {
   Workspace workspace;
   RQ_CHECK(workspace.open(options));
   Report report;
-  RQ_TRY(const Plan plan, make_plan(workspace, options, report));
+  RQ_TRY(Plan plan, make_plan(workspace, options, report));
+  RQ_CHECK(assign_groups(workspace, plan));
   RQ_TRY(const Steps steps, make_steps(workspace, plan, report));
   RQ_CHECK(rehearse(workspace, plan, steps, report));
   bool has_work = !report.other_changes.empty();

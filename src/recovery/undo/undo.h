@@ -1,4 +1,4 @@
-// Builds the SQL that reverses one write and keeps the later ones (docs/design/0035-undo.md).
+// Builds the SQL that reverses a write, or a range of writes, and keeps the later ones (docs/design/0035-undo.md).
 //
 // The input is three private SQLite files: the database before the write, after it, and at present. The first two give
 // the changes. The SQL is rehearsed on the third, and repeats its checks when it is applied.
@@ -21,6 +21,7 @@ namespace rq::undo {
 
 struct Options {
   std::string before, after, present;  // paths
+  std::string runs;                    // of add_run(); empty: all changes from `before` to `after` are reversed
   std::string title;                   // one line, for the first comment of the script
   std::vector<std::string> skip_tables;
   bool skip_conflicts = false;                             // omit the rows in conflict instead of the whole script
@@ -48,5 +49,10 @@ struct Report {
 
 using Sink = std::function<Result<>(std::string_view)>;  // receives the script in pieces
 Result<Report> reverse(const Options& options, const Sink& sink);
+
+// For a range that is interrupted by writes that must be kept. Call it for each run of consecutive writes, in order,
+// with the states around that run, which it does not modify. It collects the changed rows in two files whose paths
+// begin with Options::runs. Then call reverse() with the states around the whole range.
+Result<> add_run(Options options);
 
 }  // namespace rq::undo

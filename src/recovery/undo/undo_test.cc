@@ -30,9 +30,10 @@ void expect_undone(const std::string& setup, const std::string& write, const std
 }
 
 // Neither a script from before the later write nor a new one may change anything.
-void expect_prevented(const std::string& write, const std::string& later, const std::string& reason) {
+void expect_prevented(const std::string& write, const std::string& later, const std::string& reason,
+                      const char* setup = kShop) {
   SCOPED_TRACE(write + "; " + later);
-  TestDatabase db(kShop);
+  TestDatabase db(setup);
   ASSERT_EQ(db.write(write), "");
   ASSERT_EQ(obstacles(db.undo()), "");
   db.must(later);
@@ -44,9 +45,9 @@ void expect_prevented(const std::string& write, const std::string& later, const 
 }
 
 TEST(Undo, ReportsRowsThatDifferOnlyInCaseTypeOrSign) {
-  for (const char* const change : {"code = 'A'", "v = 0", "v = -0.0", "v = '0.0'"})
-    expect_prevented("UPDATE orders SET v = 0.0", compose("UPDATE orders SET $1 WHERE id = 1", {change}),
-                     "orders id=1 has been changed");
+  for (const char* const change : {"code = 'AX'", "v = 0", "v = -0.0", "v = '0.0'"})
+    expect_prevented("UPDATE orders SET v = 0.0, code = code || 'x'",
+                     compose("UPDATE orders SET $1 WHERE id = 1", {change}), "orders id=1 has been changed");
 }
 
 TEST(Undo, ReportsLaterRowsThatAreInTheWay) {
@@ -65,7 +66,10 @@ TEST(Undo, RefusesWhenLaterWritesDependOnTheSchema) {
   expect_prevented("CREATE TABLE n(v)", "INSERT INTO n VALUES(1)", "has later rows");
   expect_prevented("CREATE TABLE n(v)", "CREATE INDEX i ON n(v)", "the later index i");
   expect_prevented("CREATE TABLE n(v)", "CREATE VIEW w AS SELECT * FROM n", "the later view w");
-  expect_prevented("ALTER TABLE orders DROP v", "UPDATE orders SET code = 'z' WHERE id = 2", "conflict in row (id=2)");
+  expect_prevented("ALTER TABLE orders RENAME v TO w", "UPDATE orders SET code = 'z' WHERE id = 2",
+                   "conflict in row (id=2)");
+  expect_prevented("DROP TABLE n; CREATE TABLE n(k PRIMARY KEY)", "INSERT INTO n VALUES(1), (2)", "would now violate",
+                   "CREATE TABLE n(k PRIMARY KEY, c NOT NULL UNIQUE)");
   expect_prevented("PRAGMA user_version=1", "PRAGMA user_version=2", "user_version has changed");
 }
 
@@ -85,6 +89,76 @@ TEST(Undo, SkippingDoesNotDuplicateARowWhoseKeyWasChanged) {
   ASSERT_TRUE(db.undo({.skip_conflicts = true}));
   db.must(db.script);
   EXPECT_EQ(db.rows("SELECT id FROM items"), (Strings{"1", "3", "12"}));
+}
+
+TEST(Undo, SkipsEachKindOfConflictThatArisesAfterPlanning) {
+  for (const auto& [write, later] : std::initializer_list<std::pair<std::string, std::string>>{
+           {"UPDATE orders SET v = 0 WHERE id = 1", "UPDATE orders SET v = 1 WHERE id = 1"},
+           {"DELETE FROM orders WHERE id = 1", "INSERT INTO orders(code) VALUES('A')"},
+           {"DELETE FROM orders WHERE id = 1", "INSERT INTO items VALUES(1, 2)"},
+           {"DELETE FROM items WHERE id = 1", "DELETE FROM orders WHERE id = 1"},
+           {"INSERT INTO orders(id) VALUES(4); INSERT INTO items VALUES(4, 4)", "INSERT INTO items VALUES(9, 4)"}}) {
+    TestDatabase db(kShop), expected(compose("$1$2;$3", {kShop, write, later}));
+    db.write(write + "; UPDATE orders SET v = 9 WHERE id = 3");
+    ASSERT_TRUE(db.undo({.skip_conflicts = true}));
+    db.must(later);
+    EXPECT_EQ(db.run(db.script), "");
+    EXPECT_PRED_FORMAT2(testing::IsSubstring, "already been applied", db.run(db.script));
+    EXPECT_EQ(db.dump(), expected.dump()) << write << "; " << later;
+  }
+}
+
+TEST(Undo, TheScriptLacksTheValuesThatTheWriteDidNotChange) {
+  for (const char* const write : {"UPDATE t SET v = 0", "UPDATE t SET u = -u", "ALTER TABLE t DROP v"}) {
+    TestDatabase db("CREATE TABLE t(k PRIMARY KEY, u UNIQUE, v, body); INSERT INTO t VALUES(1, 1, 1, 'long text')");
+    db.write(write);
+    ASSERT_TRUE(db.undo().value_or(Report()).has_script);
+    EXPECT_PRED_FORMAT2(testing::IsNotSubstring, "long text", db.script);
+  }
+}
+
+TEST(Undo, RowsGetTheDefaultOfAColumnThatTheyNeverHad) {
+  for (const auto& [column, value] : {std::pair("DEFAULT (upper('x'))", "'X"),
+                                      {"DEFAULT word", "'word"},
+                                      {"DEFAULT (1 + 1)", "2"},
+                                      {"TEXT NOT NULL", "'"}}) {
+    const std::string wide = compose("CREATE TABLE t(k PRIMARY KEY, c $1); INSERT INTO t VALUES(1, 'a')", {column});
+    TestDatabase dropped(wide), added("CREATE TABLE t(k PRIMARY KEY); INSERT INTO t VALUES(1), (2)");
+    dropped.write("ALTER TABLE t DROP c");
+    dropped.must("INSERT INTO t VALUES(2)");
+    added.write("DELETE FROM t WHERE k = 2");
+    added.must("DROP TABLE t;" + wide);
+    for (TestDatabase* const db : {&dropped, &added}) {
+      const bool lacks_value = db == &added && wide.find("DEFAULT") == std::string::npos;
+      EXPECT_EQ(obstacles(db->undo()).empty(), !lacks_value) << column;
+      db->must(db->script);
+      EXPECT_EQ(db->rows("SELECT c FROM t ORDER BY k"), lacks_value ? Strings{"'a"} : (Strings{"'a", value}));
+    }
+  }
+}
+
+TEST(Undo, ARangeRestoresWhatOtherWritesStoredWithinIt) {
+  TestDatabase db(kShop);
+  ASSERT_TRUE(db.write_in_range("UPDATE orders SET v = 0 WHERE id = 1"));
+  db.must("UPDATE orders SET v = 6 WHERE id < 3");
+  ASSERT_TRUE(db.write_in_range("UPDATE orders SET v = 0 WHERE id > 1"));
+  EXPECT_EQ(obstacles(db.undo({.skip_conflicts = true})), "orders id=1 has been changed or deleted since");
+  db.must(db.script);
+  EXPECT_EQ(db.rows("SELECT v FROM orders ORDER BY id"), (Strings{"6", "6", "5"}));
+}
+
+TEST(Undo, RefusesARangeThatCannotBeSeparatedFromOtherWrites) {
+  for (const Strings& writes :
+       std::vector<Strings>{{"UPDATE orders SET v = 0", "UPDATE orders SET v = 6", "between them"},
+                            {"DELETE FROM items", "INSERT INTO items VALUES(1, 2)", "between them"},
+                            {"INSERT INTO items VALUES(9, 1)", "DELETE FROM items", "between them"},
+                            {"DROP TABLE IF EXISTS n", "CREATE TABLE n(v)", "split the range"}}) {
+    TestDatabase db(kShop);
+    ASSERT_TRUE(db.write_in_range(writes[0]));
+    db.must(writes[1]);
+    const Result<> again = db.write_in_range(writes[0]);
+    EXPECT_PRED_FORMAT2(testing::IsSubstring, writes[2], again ? "" : again.error().text());
+  }
 }
 
 TEST(Undo, RowsWithoutAKeyAreRestoredOnlyOnce) {
@@ -130,6 +204,27 @@ TEST(Undo, IsAtomicWhicheverStatementFails) {
       ASSERT_EQ(db.dump(), damaged) << action << " in " << script.substr(begin, size);
     }
   }
+}
+
+TEST(Undo, IsAtomicWhicheverStatementFailsToMergeOrSkip) {
+  const std::string later =
+      "UPDATE orders SET v = 1 WHERE id = 1; UPDATE orders SET code = 'z' WHERE id = 2;"
+      "INSERT INTO n(k, v) VALUES(3, 3); DELETE FROM n WHERE k = 1; UPDATE n SET v = 9";
+  const std::string setup = std::string(kShop) +
+                            "CREATE TABLE n(k PRIMARY KEY, c, v); INSERT INTO n VALUES(1, 1, 1), (2, 2, 2);";
+  const std::string write = "UPDATE orders SET v = 0; DELETE FROM items; ALTER TABLE n DROP c;";
+  TestDatabase db(setup), expected(setup + "DELETE FROM items WHERE id = 1;" + later);
+  db.write(write);
+  ASSERT_TRUE(db.undo({.skip_conflicts = true}));
+  const std::string script = db.script, marker = "SAVEPOINT rq_undo;\n";
+  for (std::size_t at = script.find(marker); at != std::string::npos; at = script.find(marker, at + 1)) {
+    TestDatabase copy(compose("$1$2$3", {setup, write, later}));
+    const std::string damaged = copy.dump();
+    copy.run(std::string(script).insert(at + marker.size(), "not SQL "));
+    EXPECT_TRUE(copy.dump() == damaged || copy.dump() == expected.dump()) << script.substr(at, 200);
+  }
+  db.must(later + ";" + script);
+  EXPECT_EQ(db.dump(), expected.dump());
 }
 
 TEST(Undo, ReversesAnExchangeOfUniqueValues) {

@@ -47,7 +47,10 @@ Result<> Workspace::open(const Options& options) {
   if (options.case_sensitive_like) RQ_CHECK(run("PRAGMA case_sensitive_like=ON"));
   RQ_TRY(const std::int64_t utf16, number("SELECT encoding <> 'UTF-8' FROM pragma_encoding"));
   utf16_ = utf16 != 0;
-  // Nothing is ever committed, so nothing is synced.
+  for (const char* const state : {kRangeBefore, kRangeAfter})
+    if (!options.runs.empty())
+      RQ_CHECK(run(compose("ATTACH $1 AS $2; PRAGMA $2.synchronous=OFF", {quoted_text(options.runs + state), state})));
+  // No change of a state is ever committed, so nothing is synced.
   return run(compose("ATTACH $1 AS $2; ATTACH $3 AS $4; BEGIN",
                      {quoted_text(options.before), kBefore, quoted_text(options.after), kAfter}));
 }

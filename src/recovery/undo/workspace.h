@@ -17,6 +17,8 @@ namespace rq::undo {
 inline constexpr const char* kBefore = "rq_before";
 inline constexpr const char* kAfter = "rq_after";
 inline constexpr const char* kPresent = "main";
+inline constexpr const char* kRangeBefore = "rq_range_before";  // these two only with Options::runs; see range.cc
+inline constexpr const char* kRangeAfter = "rq_range_after";
 
 using Strings = std::vector<std::string>;
 
