@@ -4,6 +4,7 @@
 import json
 import re
 import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -202,6 +203,48 @@ def test_one_request_of_a_shared_entry_is_undone():
         expected = node.rows(f"SELECT id FROM orders WHERE id <> {second}")
         cluster.shell("-f", str(undo_file(cluster, index, "-request", 2)))
         assert node.rows("SELECT id FROM orders") == node.rows("SELECT order_id FROM items ORDER BY 1") == expected
+
+
+def test_a_backfill_and_a_dropped_column_are_undone_beside_a_writer():
+    with SecureCluster(1) as cluster, ThreadPoolExecutor(3) as pool:
+        node, done = open_shop(cluster), threading.Event()
+        start = write(
+            node,
+            "CREATE TABLE users(id INTEGER PRIMARY KEY, email UNIQUE, city, logins DEFAULT 0)",
+            "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 200) "
+            "INSERT INTO users SELECT i, i, -i, 0 FROM n",
+        )
+
+        def log_in():
+            count = 0
+            while not done.wait(0.005):
+                count += 1
+                write(node, f"UPDATE users SET logins = logins + 1 WHERE id = {count % 200 + 1}")
+            return count
+
+        writers = [pool.submit(log_in) for _ in range(3)]
+        try:
+            mistake = "UPDATE users SET email = hex(randomblob(9)) WHERE rowid BETWEEN :first AND :last"
+            cluster.shell("-e", f".backfill --rows 25 --unchecked users {mistake}")
+            flags = ["-from", start, "-match", "set email", "-user", "admin", "-skip-conflicts", "-o", "range.sql"]
+            summary = history(cluster, "undo", *flags)
+            assert "8 to undo" in summary and summary.count("randomblob") == 1, summary
+            write(node, "UPDATE users SET email = 'own' WHERE id = 7")
+            assert "users (id=7): has been changed" in cluster.shell("-m", "list", "-f", "range.sql")
+            index = write(node, "ALTER TABLE users DROP city")  # a login may share its log entry
+            history(cluster, "undo", "-from", index, "-match", "drop city", "-o", "column.sql")
+            write(node, "INSERT INTO users(email) VALUES('new')")
+            cluster.shell("-f", "column.sql")
+        finally:
+            done.set()
+        logins = sum(writer.result() for writer in writers)
+        assert node.rows("SELECT sum(logins) FROM users") == [[logins]]
+        others = node.rows("SELECT email, city FROM users WHERE (email, city) IS NOT (id, -id) ORDER BY id")
+        assert others == [["own", -7], ["new", None]], others
+        assert "no such write" in history(cluster, "undo", "-from", start, "-user", "app", status=1)
+        assert "after -to" in history(cluster, "undo", "-from", start + 1, "-to", start, status=1)
+        for flags in ([], ["-from", start], ["-index", start, "-to", start], ["-from", 1, "-to", 2, "-request", 1]):
+            history(cluster, "undo", *flags, status=2)
 
 
 def test_a_search_spans_lines_and_names_what_it_has_left_out():

@@ -1,6 +1,7 @@
 #include "history/replay.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/assert.h"
 #include "base/go_text.h"
@@ -141,6 +142,7 @@ Result<std::string> Replay::database() {
 }
 
 Result<const Cursor::Entry*> Replay::next_entry() {
+  if (peeked_ != nullptr) return std::exchange(peeked_, nullptr);
   for (;;) {
     RQ_TRY(const Cursor::Entry* const entry, cursor_.next());
     if (entry == nullptr) return nullptr;
@@ -150,10 +152,16 @@ Result<const Cursor::Entry*> Replay::next_entry() {
   }
 }
 
-Result<const Cursor::Entry*> Replay::step(std::vector<command::Outcome>* results) {
-  RQ_TRY(const Cursor::Entry* const entry, next_entry());
-  if (entry == nullptr || entry->barrier() != nullptr)
+Result<const Cursor::Entry*> Replay::peek() {
+  RQ_TRY(peeked_, next_entry());
+  if (peeked_ == nullptr || peeked_->barrier() != nullptr)
     return fail(not_restorable(timeline_, Point::at(std::max(goal_, mark_.index.next()))));
+  return peeked_;
+}
+
+Result<const Cursor::Entry*> Replay::step(std::vector<command::Outcome>* results) {
+  RQ_TRY(const Cursor::Entry* const entry, peek());
+  peeked_ = nullptr;
   RQ_CHECK(apply(*entry, results));
   return entry;
 }
@@ -169,14 +177,27 @@ Result<> Replay::run_to(Index index) {
   return {};
 }
 
-Result<> Replay::save_within_next(std::size_t proposals, const std::string& path) {
-  RQ_TRY(const Cursor::Entry* const entry, next_entry());
-  if (entry == nullptr || proposals > entry->group.proposals.size())
-    return fail(not_restorable(timeline_, Point::at(mark_.index.next())));
+// The proposals run in a second replay, whose base is the present state of this one.
+Result<> Replay::copy_within_next(std::size_t proposals, const std::string& path) {
+  RQ_TRY(const Cursor::Entry* const entry, peek());
+  RQ_ASSERT(proposals <= entry->group.proposals.size());
   Cursor::Entry part = *entry;
   part.group.proposals.resize(proposals);
-  RQ_CHECK(execute(part, nullptr));
-  return copy(path);
+  RQ_CHECK(open_executor());
+  RQ_TRY(const raft::MachineSnapshot pinned, executor_->snapshot());
+  executor_->release(pinned.id);
+  RQ_TRY(const ledger::Line line, ledger::decode(std::string_view(pinned.data).substr(0, ledger::kLineBytes)));
+  Base base = base_;
+  base.position = line.position;
+  ReplayContext context = context_;
+  context.dir += "/partial";
+  Replay partial(context, timeline_, std::move(base));
+  RQ_CHECK(context.disk.make_dirs(partial.dir_));
+  RQ_CHECK(copy(partial.image_));
+  RQ_CHECK(partial.execute(part, nullptr));
+  RQ_CHECK(partial.copy(path));
+  partial.executor_.reset();
+  return executor::Executor::wipe(context.disk, partial.dir_);
 }
 
 Result<> Replay::apply(const Cursor::Entry& entry, std::vector<command::Outcome>* results) {

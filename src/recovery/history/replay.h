@@ -70,9 +70,10 @@ class Replay {
   Result<std::string> prove();
   Result<std::string> save(const std::string& path);  // a complete and synced SQLite file, in the context's directory
 
-  // Ends the replay with a copy() of the state after the first proposals of the next entry. The cluster never
-  // committed that state, so only another replay, of the whole entry, can prove anything.
-  Result<> save_within_next(std::size_t proposals, const std::string& path);
+  Result<const Cursor::Entry*> peek();  // the entry that step() will apply
+  // A copy() of the state after the first proposals of that entry. The cluster never committed that state, so only
+  // the replay of the whole entry can prove anything.
+  Result<> copy_within_next(std::size_t proposals, const std::string& path);
 
  private:
   struct SettingsListener final : executor::Listener {
@@ -96,6 +97,7 @@ class Replay {
   const Base base_;
   const std::string dir_, image_;
   Cursor cursor_;
+  const Cursor::Entry* peeked_ = nullptr;
   Mark mark_;
   Index goal_;  // of run_to(), for messages
   SettingsListener listener_;

@@ -1,7 +1,8 @@
-// Restores the states immediately before and after one write. Threads and errors: as for Replay.
+// Restores the states immediately before and after a write or a range of writes. Threads and errors: as for Replay.
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -11,21 +12,23 @@
 namespace rq::history {
 
 struct WriteStates {
-  Mark mark;
-  std::vector<Write> writes;           // all of the entry
+  std::size_t runs = 0;                // of consecutive selected writes; 0: none was selected, and there are no files
   std::string before, after, present;  // SQLite files in the context's directory
   ledger::Registers settings;          // at present
 };
 
 struct WriteSelection {
   const Timeline& timeline;
-  Index index;
-  std::size_t request = 0;           // among the entry's writes, from 1; 0: all of them
+  Index first, last;
   const Timeline& present_timeline;  // read after `timeline`
   Index present_index;
+  // Called once for each write of these entries, in order, with all the writes of its entry.
+  std::function<bool(const Mark&, const std::vector<Write>&, std::size_t which)> selects;
+  // If there are several runs, it is called for each, in order, with the files of the states around it.
+  std::function<Result<>(const std::string& before, const std::string& after)> add_run;
 };
 
-// Errc::BadRequest: the entry has no such write.
+// Errc::BadRequest: one of the entries is a load.
 Result<WriteStates> restore_around(const ReplayContext& context, const WriteSelection& selection);
 
 }  // namespace rq::history

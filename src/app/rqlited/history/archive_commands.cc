@@ -116,7 +116,7 @@ class LogPrinter {
     const Matches shown = ::isatty(STDOUT_FILENO) == 1 ? Matches::First : Matches::All;
     for (std::size_t i = 0; i < writes.size(); ++i) {
       const history::Write& write = writes[i];
-      if (!is_wanted(write.request.author()) || !matches(write.request)) continue;
+      if (!is_wanted(write.request.author()) || !request_matches(write.request, pattern_)) continue;
       if (command_.flags.json) {
         const std::string number = writes.size() > 1 ? ",\"request\":" + std::to_string(i + 1) : "";
         RQ_CHECK(line({}, history::json_members(write) + number));
@@ -130,12 +130,6 @@ class LogPrinter {
 
   bool is_wanted(const pb::Author& author) const {
     return command_.flags.user.empty() || author.user() == command_.flags.user;
-  }
-
-  bool matches(const pb::Request& request) const {
-    return command_.flags.match.empty() || std::ranges::any_of(request.statements(), [this](const pb::Statement& one) {
-             return sql_matches(one.sql(), pattern_) || RE2::PartialMatch(history::to_text(one), pattern_);
-           });
   }
 
   HistoryCommand& command_;

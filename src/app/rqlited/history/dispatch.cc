@@ -35,9 +35,11 @@ constexpr std::array kSubcommands = {
                " ", " timeline json from to match user full ", history_log},
     Subcommand{"find", " -from POINT -when SQL", "Find the first entry after which a query is true", " from when ",
                " timeline json to each-entry unproven tmp-dir extensions-path extensions-trust ", history_find},
-    Subcommand{
-        "undo", " -index N [-o FILE]", "Write the SQL that reverses one write and keeps all later ones", " index ",
-        " timeline json o request skip-conflicts skip-tables unproven extensions-path extensions-trust ", history_undo},
+    Subcommand{"undo", " {-index N | -from POINT [-to POINT] [-match REGEX] [-user NAME]} [-o FILE]",
+               "Write the SQL that reverses one write, or a range, and keeps all others", " ",
+               " timeline json o index from to match user request skip-conflicts skip-tables unproven extensions-path "
+               "extensions-trust ",
+               history_undo},
     Subcommand{"restore", " -at POINT -o FILE", "Write a past state to a new SQLite file", " at o ",
                " timeline json unproven extensions-path extensions-trust ", history_restore},
     Subcommand{"serve", " -at POINT", "Serve a past state as a temporary read-only node", " at ",
@@ -98,8 +100,8 @@ void declare(const Subcommand& subcommand, config::FlagSet& flags, HistoryFlags&
   text("from", texts.from, "The POINT to begin at");
   text("to", texts.to, "The POINT to end at; by default latest");
   text("o", out.output, "The file to create; an existing file is never replaced");
-  text("match", out.match, "Show only requests whose SQL or parameters match this regular expression, in any case");
-  text("user", out.user, "Show only the writes of this user");
+  text("match", out.match, "Select only requests whose SQL or parameters match this regular expression, in any case");
+  text("user", out.user, "Select only the writes of this user");
   boolean("full", out.full, "With -match, print long requests completely");
   number("index", out.index, "Log index of the write, as `rqlited history log` shows it");
   number("request", out.request, "Which request of that log entry to undo, from 1; by default all");
@@ -133,6 +135,16 @@ Result<> parse_values(const Texts& texts, const config::FlagSet& flags, HistoryF
   return {};
 }
 
+// Null if the flags select the writes to undo.
+const char* selection_problem(const HistoryFlags& flags) {
+  const bool limited = flags.to || !flags.match.empty() || !flags.user.empty();
+  if (flags.index != 0)
+    return flags.from || limited ? "-index cannot be used with -from, -to, -match or -user" : nullptr;
+  if (!flags.from) return "missing -index, or -from for a range";
+  if (flags.request != 0) return "-request needs -index";
+  return limited ? nullptr : "-from alone would undo every later write; add -match, -user or -to";
+}
+
 std::variant<HistoryFlags, config::Exit> parse(const Subcommand& subcommand,
                                                const std::vector<std::string>& arguments) {
   const std::string name = "rqlited history " + std::string(subcommand.name);
@@ -150,6 +162,8 @@ std::variant<HistoryFlags, config::Exit> parse(const Subcommand& subcommand,
     if ((flag == "config" || lists(subcommand.required, flag)) && declared.is_default())
       return flags.wrong("missing -" + flag);
   if (const Result<> parsed = parse_values(texts, flags, out); !parsed) return flags.wrong(parsed.error().text());
+  if (const char* const problem = subcommand.name == "undo" ? selection_problem(out) : nullptr)
+    return flags.wrong(problem);
   return out;
 }
 

@@ -1,6 +1,7 @@
-// history undo: restores the states around a write, and reports what undo::reverse() makes of them.
+// history undo: restores the states around the writes, and reports what undo::reverse() makes of them.
 #include <algorithm>
 #include <filesystem>
+#include <set>
 
 #include "app/rqlited/history/command.h"
 #include "app/rqlited/history/write_text.h"
@@ -16,18 +17,58 @@ namespace {
 
 constexpr std::size_t kListedMax = 20;  // requests, and conflicts of each table
 
-std::string requests_text(const history::WriteStates& states, std::size_t selected) {
-  std::string text = describe(states.mark);
-  const std::size_t count = states.writes.size();
-  for (std::size_t i = 0; i < count; ++i) {
-    if (selected == 0 ? i >= kListedMax : i + 1 != selected) continue;
-    for (const std::string& line : brief_lines(states.writes[i], RE2("")))
-      text += "\n  " + line + comments_on(states.writes, i);
+// Selects the requests that the flags mean, and describes them.
+class UndoneRequests {
+ public:
+  explicit UndoneRequests(const HistoryFlags& flags)
+      : flags_(flags), pattern_(flags.match.empty() ? "" : "(?i)" + flags.match) {}
+
+  bool select(const history::Mark& mark, const std::vector<history::Write>& writes, std::size_t which) {
+    const pb::Request& request = writes[which].request;
+    ++seen;
+    if ((flags_.request != 0 && flags_.request != which + 1) || !request_matches(request, pattern_) ||
+        (!flags_.user.empty() && flags_.user != request.author().user()))
+      return false;
+    if (++selected == 1) first = mark;
+    last = mark;
+    // The batches of a range must not hide a different request that is selected by accident.
+    std::string kind = flags_.from ? request.author().user() : std::to_string(which);
+    for (const pb::Statement& statement : request.statements()) kind += statement.sql();
+    if (kinds_.insert(std::hash<std::string>()(kind)).second && kinds_.size() <= kListedMax)
+      for (const std::string& line : brief_lines(writes[which], pattern_))
+        lines_ += "\n  " + line + comments_on(writes, which);
+    return true;
   }
-  if (count == 1) return text;
-  return text + "\nThis log entry holds " + std::to_string(count) + " requests, possibly of other clients. " +
-         (selected == 0 ? "ALL are undone, unless you choose one with -request N." : "The others are kept.");
-}
+
+  std::string why_none() const {
+    if (flags_.from) return "the range has no such write; `rqlited history log` takes the same flags";
+    const std::string entry = "entry " + std::to_string(flags_.index);
+    if (seen == 0) return entry + " is not a write; take an index from `rqlited history log`";
+    return "-request must be at most " + std::to_string(seen) + " for " + entry;
+  }
+
+  std::string entries() const { return describe(first) + (first.index == last.index ? "" : " to " + describe(last)); }
+
+  std::string text() const {
+    std::string text = entries() + lines_;
+    if (flags_.from)
+      return text + (kinds_.size() > kListedMax ? "\n  ..." : "") +
+             "\nRequests in the range: " + std::to_string(selected) + " to undo, " + std::to_string(seen - selected) +
+             " to keep. Repeated SQL is listed once.";
+    if (seen == 1) return text;
+    return text + "\nThis log entry holds " + std::to_string(seen) + " requests, possibly of other clients. " +
+           (flags_.request == 0 ? "ALL are undone, unless you choose one with -request N." : "The others are kept.");
+  }
+
+  history::Mark first, last;  // of the selected requests
+  std::uint64_t seen = 0, selected = 0;
+
+ private:
+  const HistoryFlags& flags_;
+  const RE2 pattern_;
+  std::set<std::size_t> kinds_;
+  std::string lines_;
+};
 
 std::string tables_text(const std::vector<undo::TableSummary>& tables) {
   std::vector<std::vector<std::string>> rows{{"table", "inserted", "updated", "deleted", "conflicts"}};
@@ -98,7 +139,7 @@ class UndoCommand final : private sql::Cancellation {
     }
     RQ_TRY(const history::ReplayContext context, command_.replay_context(path.parent_path().string()));
     RQ_CHECK(restore_states(context));
-    if (!flags_.json) RQ_CHECK(command_.print(requests_text(states_, flags_.request)));
+    if (!flags_.json) RQ_CHECK(command_.print(requests_.text()));
     const std::string script = context.dir + "/undo.sql";
     RQ_TRY(const undo::Report report, write_script(script));
     if (report.has_script && !path.empty()) RQ_CHECK(command_.publish(script, path));
@@ -115,13 +156,37 @@ class UndoCommand final : private sql::Cancellation {
  private:
   bool canceled() const override { return command_.canceled().load(std::memory_order_relaxed); }
 
+  // As in `history log`, a range includes the entries at both its points.
+  Result<std::pair<Index, Index>> entries_in(const history::Timeline& timeline) const {
+    if (!flags_.from) return std::pair(Index{flags_.index}, Index{flags_.index});
+    const bool by_time = flags_.from->kind == history::Point::Kind::Time;
+    RQ_TRY(
+        const history::Mark from,
+        command_.reader.resolve(timeline, by_time ? history::Point::at_time(flags_.from->time_ms - 1) : *flags_.from));
+    RQ_TRY(const history::Mark to, command_.reader.resolve(timeline, flags_.to.value_or(history::Point())));
+    if (from.index > to.index) return fail(Errc::BadRequest, "-from is after -to");
+    return std::pair(by_time ? from.index.next() : from.index, to.index);
+  }
+
   Result<> restore_states(const history::ReplayContext& context) {
-    const Index index{flags_.index};
-    RQ_TRY(const history::Timeline timeline, command_.timeline_for(history::Point::at(index)));
+    RQ_TRY(const history::Timeline timeline,
+           command_.timeline_for(flags_.from.value_or(history::Point::at(Index{flags_.index}))));
+    RQ_TRY(const auto entries, entries_in(timeline));
     RQ_TRY(const restore::Located present, command_.locate(history::Point()));
     present_ = present.mark;
+    runs_ = context.dir + "/";
+    const auto add_run = [this](const std::string& before, const std::string& after) {
+      return undo::add_run({.before = before,
+                            .after = after,
+                            .runs = runs_,
+                            .skip_tables = config::split_list(flags_.skip_tables),
+                            .cancellation = this});
+    };
     RQ_TRY(states_,
-           history::restore_around(context, {timeline, index, flags_.request, present.timeline, present_.index}));
+           history::restore_around(context, {timeline, entries.first, entries.second, present.timeline, present_.index,
+                                             std::bind_front(&UndoneRequests::select, &requests_), add_run}));
+    if (states_.runs == 0) return fail(Errc::BadRequest, requests_.why_none());
+    const Index index = requests_.last.index;
     RQ_CHECK(command_.reader.resolve(timeline, history::Point::at(index)));  // fails if another timeline disputes it
     for (const pb::HistoryEvent& event : timeline.events)
       if (event.kind() == pb::HistoryEvent::LOAD && event.index() > index.value)
@@ -134,8 +199,9 @@ class UndoCommand final : private sql::Cancellation {
         .before = states_.before,
         .after = states_.after,
         .present = states_.present,
+        .runs = states_.runs > 1 ? runs_ : "",
         .title = "Undoes " + (flags_.request == 0 ? "" : "request " + std::to_string(flags_.request) + " of ") +
-                 describe(states_.mark) + " in database " + (flags_.database.empty() ? "main" : flags_.database) + ".",
+                 requests_.entries() + " in database " + (flags_.database.empty() ? "main" : flags_.database) + ".",
         .skip_tables = config::split_list(flags_.skip_tables),
         .skip_conflicts = flags_.skip_conflicts,
         .foreign_keys = executor::foreign_keys(states_.settings),
@@ -162,9 +228,10 @@ class UndoCommand final : private sql::Cancellation {
 
   std::string json(const undo::Report& report) const {
     JsonTree tree;
-    restore::put_mark(tree, states_.mark);
+    restore::put_mark(tree, requests_.first);
     restore::put_mark(tree["checked"], present_);
-    tree["requests"] = std::uint64_t{states_.writes.size()};
+    tree["requests"] = flags_.from ? requests_.selected : requests_.seen;
+    if (flags_.from) restore::put_mark(tree["last"], requests_.last);
     put_report(tree, report);
     if (report.has_script && !flags_.output.empty()) tree["file"] = flags_.output;
     return restore::json_of(tree);
@@ -172,6 +239,8 @@ class UndoCommand final : private sql::Cancellation {
 
   HistoryCommand& command_;
   const HistoryFlags& flags_;
+  UndoneRequests requests_{flags_};
+  std::string runs_;  // see undo::Options
   history::WriteStates states_;
   history::Mark present_;
   std::uint64_t bytes_ = 0;  // of the script

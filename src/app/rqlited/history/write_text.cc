@@ -41,6 +41,12 @@ bool sql_matches(std::string_view sql, const RE2& pattern) {
   return RE2::GlobalReplace(&spaced, kWhiteSpace, " ") > 0 && RE2::PartialMatch(spaced, pattern);
 }
 
+bool request_matches(const pb::Request& request, const RE2& pattern) {
+  return std::ranges::any_of(request.statements(), [&](const pb::Statement& one) {
+    return sql_matches(one.sql(), pattern) || RE2::PartialMatch(history::to_text(one), pattern);
+  });
+}
+
 std::vector<std::string> full_lines(const history::Write& write) {
   std::vector<std::string> lines;
   for (const pb::Statement& statement : write.request.statements()) lines.push_back(history::to_text(statement));

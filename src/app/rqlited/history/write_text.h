@@ -14,6 +14,7 @@ namespace rq::app {
 
 // Also if the SQL has line breaks or several spaces where the pattern has one space.
 bool sql_matches(std::string_view sql, const RE2& pattern);
+bool request_matches(const pb::Request& request, const RE2& pattern);  // its SQL or parameters
 
 // One line for each statement.
 std::vector<std::string> full_lines(const history::Write& write);
