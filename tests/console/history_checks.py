@@ -59,6 +59,18 @@ def test_history_shows_the_last_test_restore(console):
         console.browser.wait(ARCHIVE, "Last succeeded at")
 
 
+def test_history_offers_an_undo_before_the_rewind(console):
+    browser, undo = console.browser, "section[aria-label='Undo a mistake']"
+    with history_page(browser):
+        browser.wait(f"{undo} + {REWIND}", "Rewind")
+        browser.find("input[name=first]").send_keys("7")
+        browser.wait(undo, "history.json -index 7 -o undo.sql")
+        browser.find("input[name=last]").send_keys("9")
+        browser.find("input[name=match]").send_keys("f('x')")
+        browser.wait(undo, r"-from 7 -to 9 -match 'f\('\''x'\''\)' -o")
+        assert not browser.barriers(), browser.barriers()
+
+
 def test_history_rewinds_to_what_it_showed_and_undoes(console):
     browser = console.browser
     with history_page(browser) as (cluster, _, _):

@@ -1,9 +1,10 @@
-// Point-in-time recovery: the state of the archive, and restores in place (/db/history).
+// Point-in-time recovery: the state of the archive, undo, and restores in place (/db/history).
 import { ApiError, api, can, inWords, session } from "../lib/api.js";
 import { el, setText } from "../lib/el.js";
 import { bytes, duration } from "../lib/format.js";
 import { pointText, zoned } from "../lib/point.js";
 import { rewindForm } from "./history/rewind.js";
+import { undoSteps } from "./history/undo.js";
 
 /**
  * @typedef {import("../lib/point.js").Point} Point
@@ -54,6 +55,7 @@ export async function show(view) {
   const running = progress();
   view.root.append(
     panel("Archive", stale, facts.element),
+    panel("Undo a mistake", undoSteps()),
     panel("Rewind", form?.element ?? notPermitted(), running.element),
     panel("Past rewinds", restores.element),
   );
