@@ -148,6 +148,7 @@ def test_drivers_wait_while_the_queue_moves_and_other_clients_do_not():
         wait_for(lambda: len(transactions(node)) == 30, "the last to wait")
         first.run("COMMIT")
         assert "timed out waiting for the write lock" in waiter.result(), waiter.result()
+        assert "retry later (the limit is " in waiter.result(), waiter.result()
         gave_up.set()
         assert [one.result() for one in drivers] == [""] * 28
         assert node.rows(COUNT) == [[29]]

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/assert.h"
+#include "base/go_text.h"
 
 namespace rq::transaction {
 namespace {
@@ -21,8 +22,13 @@ constexpr auto kLookAgain = std::chrono::milliseconds(10);         // whether an
 constexpr std::size_t kTablesMax = 4096;                           // whose last write is known
 constexpr std::size_t kSharingWritesMax = 256;                     // more are faster if they wait and commit together
 constexpr auto kLookAtSharers = std::chrono::milliseconds(100);
-constexpr const char* kHeldTooLong =
-    "the transaction was rolled back: it held the write lock for too long while other writers were waiting";
+
+Error held_too_long(const Gate::Limits& limits, std::size_t held_back) {
+  return {Errc::Timeout,
+          "the transaction was rolled back: it held the write lock for too long while other writers were waiting (" +
+              (held_back > limits.held_back_max ? "at most " + std::to_string(limits.held_back_max) + " may wait)"
+                                                : "-tx-turn-timeout is " + go_duration_text(limits.turn) + ")")};
+}
 
 using Calls = std::vector<std::function<void()>>;  // made when the mutex is free
 
@@ -280,7 +286,7 @@ void Gate::State::end_idle_sharers(Gate& gate, Calls& calls) {
     const bool is_overdue = party->idle_since && party->idle + (now - *party->idle_since) >= limits.turn;
     if (party->at != Party::At::Has || !(is_overdue || held_back.size() > limits.held_back_max)) continue;
     ++stats.turns_lost;
-    lose(gate, *party, {Errc::Timeout, kHeldTooLong}, calls);
+    lose(gate, *party, held_too_long(limits, held_back.size()), calls);
   }
 }
 
@@ -302,7 +308,7 @@ void Gate::State::end_overdue(Gate& gate, Calls& calls) {
       pass_on(gate, calls);
     } else {
       ++stats.turns_lost;
-      lose(gate, party, {Errc::Timeout, kHeldTooLong}, calls);
+      lose(gate, party, held_too_long(limits, held_back.size()), calls);
     }
   }
   while (!expiries.empty() && expiries.begin()->first <= now) {
@@ -315,9 +321,10 @@ void Gate::State::end_overdue(Gate& gate, Calls& calls) {
     }
     dequeue(id);
     party.at = Party::At::Over;
-    calls.push_back([taken = std::move(party.taken)] {
+    calls.push_back([taken = std::move(party.taken), limit = go_duration_text(party.wait.limit)] {
       taken(fail({.code = Errc::Busy,
-                  .detail = "timed out waiting for the write lock, which other transactions hold; retry later",
+                  .detail = "timed out waiting for the write lock, which other transactions hold; retry later "
+                            "(the limit is " + limit + "; PRAGMA busy_timeout raises it)",
                   .cause = Cause::Locked}));
     });
   }
