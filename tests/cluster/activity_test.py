@@ -276,8 +276,9 @@ def test_permissions():
         [one] = wait_for(statements, "the read")
         assert one["user"] == "app", one
         for headers in ({}, as_user("app")):
-            for path in ("/activity", "/activity/top"):
+            for path in ("/activity", "/activity/top", "/activity/slow"):
                 assert node.request("GET", path, headers=headers)[0] == 401
+        assert node.request("POST", "/activity/slow-log", {"threshold": "1s"}, headers=as_user("monitor"))[0] == 401
         code, _, said = shell(node, ".cancel " + one["id"], "-u", "monitor:pw")
         assert code == 2 and "requires the status and execute permissions" in said, said
         assert [cancel(node, one["id"], as_user(name))[0] for name in ("app", "monitor", "dba")] == [401, 401, 200]

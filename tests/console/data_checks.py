@@ -458,6 +458,9 @@ def test_what_runs_is_seen_and_stopped(console):
     browser.click("Cancel", "[aria-label='Running now']")
     thread.join(30)
     assert ended and "error" in str(ended[0]), ended
+    browser.click("Explain", ".causes")
+    browser.wait(".causes ol", "WITH RECURSIVE")
+    assert not browser.barriers(), browser.barriers()
 
 
 def test_a_write_that_blocks_the_cluster_is_seen_and_stopped(console):

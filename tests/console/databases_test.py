@@ -114,7 +114,7 @@ def test_a_console_shows_and_samples_only_its_database():
     with cluster_with_shop(2) as (cluster, root):
         for name in ("main", "shop"):
             assert root.ask("POST", f"/d/{name}/db/execute", [f"CREATE TABLE of_{name}(a)"])[0] == 200
-        assert [thread_names(node)["console"] for node in cluster.nodes] == [1, 1]
+        wait_for(lambda: [thread_names(node)["console"] for node in cluster.nodes] == [1, 1], "only main has a thread")
 
         shop, main = Page(cluster.nodes[1], "shop"), Page(cluster.nodes[1], "main")
         with shop.open("GET", "/d/shop/console/api/live") as stream:

@@ -7,6 +7,7 @@
 #include "base/go_text.h"
 #include "base/json_reader.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "cluster/peer_call.h"
 #include "console/activity_json.h"
 #include "console/sign_in.h"
@@ -43,19 +44,25 @@ struct Activity::Cancel {
   bool of_console = false;  // every failure is 404
 };
 
-Activity::Activity(database::Node& node, http::Api& api, Members& members, Rng& rng)
-    : node_(node), api_(api), members_(members), local_(rng) {
+Activity::Activity(database::Node& node, http::Api& api, Members& members, Recorder& recorder, Rng& rng)
+    : node_(node), api_(api), members_(members), recorder_(recorder), local_(rng) {
   members.serve_activity(
       [this](const pb::LookRequest& request, const Members::Reply& reply) { authorize(request, reply); });
   api.add({"/activity", http::Match::Exact, {"GET"}, {"status"}, [this](http::Call& call) {
-             if (!refuses(call)) show(call, pb::LookRequest::RUNNING, activity_json);
+             if (!refuses(call)) show(call, request_for(pb::LookRequest::RUNNING), activity_json);
            }});
   api.add({"/activity/top", http::Match::Exact, {"GET"}, {"status"}, [this](http::Call& call) {
              const std::int64_t rows = call.target.parameters.max_rows;
              const auto render = [rows](const std::vector<Answer>& answers) {
                return top_json(answers, rows > 0 ? static_cast<std::size_t>(rows) : SIZE_MAX);
              };
-             if (!refuses(call)) show(call, pb::LookRequest::TOTALS, render);
+             if (!refuses(call)) show(call, request_for(pb::LookRequest::TOTALS), render);
+           }});
+  api.add({"/activity/slow", http::Match::Exact, {"GET"}, {"status"}, [this](http::Call& call) {
+             if (!refuses(call)) show_period(call);
+           }});
+  api.add({"/activity/slow-log", http::Match::Exact, {"POST"}, {"status", "execute"}, [this](http::Call& call) {
+             if (!refuses(call)) set_slow_log(call);
            }});
   api.add({"/activity/cancel", http::Match::Exact, {"POST"}, {"status", "execute"}, [this](http::Call& call) {
              if (!refuses(call)) cancel(call, false);
@@ -64,7 +71,7 @@ Activity::Activity(database::Node& node, http::Api& api, Members& members, Rng& 
 
 void Activity::add_console_routes() {
   api_.add({"/console/api/statements", http::Match::Exact, {"GET"}, {"ui", "status"}, [this](http::Call& call) {
-              show(call, pb::LookRequest::BOTH, console_json);
+              show(call, request_for(pb::LookRequest::BOTH), console_json);
             }});
   api_.add({"/console/api/cancel", http::Match::Exact, {"POST"}, {"ui", "status", "execute"}, [this](http::Call& call) {
               cancel(call, true);
@@ -86,6 +93,11 @@ void Activity::serve(const pb::LookRequest& request, const Members::Reply& reply
   const bool posted = (request.cancel().empty() ? workers_ : cancels_).post([this, store, request, reply] {
     pb::LookResponse out;
     const auto work = [&] {
+      out.set_has_recorder(true);
+      if (request.has_period()) return recorder_.report(*store, request.period(), out);
+      if (request.has_workload()) return recorder_.keep_copy(*store, request.workload());
+      if (request.has_slow_log_ns())
+        return store->slow_log().set_threshold(std::chrono::nanoseconds(request.slow_log_ns()));
       request.cancel().empty() ? local_.report(*store, request, out) : local_.cancel(*store, request.cancel(), out);
     };
     if (!contained("activity", work)) return reply(fail(Errc::Internal));
@@ -101,13 +113,45 @@ bool Activity::refuses(const http::Call& call) const {
   return true;
 }
 
-void Activity::show(const http::Call& call, pb::LookRequest::Part part, Render render) {
-  members_.ask_all(request_for(part), kResponseTime,
+void Activity::show(const http::Call& call, const pb::LookRequest& request, Render render) {
+  members_.ask_all(request, kResponseTime,
                    [this, exchange = call.exchange, pretty = call.target.parameters.pretty,
                     render = std::move(render)](const std::vector<Answer>& answers) {
                      const std::string body = render(answers);
                      api_.respond(*exchange, 200, http::kJson, (pretty ? pretty_json(body) : body) + "\n", kNoStore);
                    });
+}
+
+void Activity::show_period(const http::Call& call) {
+  constexpr std::int64_t kLatestMs = 9'000'000'000'000;
+  std::optional<std::int64_t> from;
+  std::int64_t to = unix_ms(node_.clock().wall());
+  if (const Result<http::QueryPairs> pairs = http::parse_query(call.target.raw_query)) {
+    for (const auto& [name, value] : *pairs) {
+      if (name == "from") from = to_number<std::int64_t>(value).value_or(-1);
+      if (name == "to") to = to_number<std::int64_t>(value).value_or(-1);
+    }
+  }
+  if (!from) from = std::max(to, kHourMs) - kHourMs;
+  if (*from < 0 || *from >= to || to > kLatestMs)
+    return respond_error(api_, *call.exchange, 400, "from and to must be Unix milliseconds, and from must be earlier");
+  pb::LookRequest request;
+  request.mutable_period()->set_from_ms(minute_of(*from));
+  request.mutable_period()->set_to_ms(minute_of(to + kMinuteMs - 1));
+  show(call, request, [period = request.period()](const auto& answers) { return slow_json(answers, period); });
+}
+
+void Activity::set_slow_log(const http::Call& call) {
+  const JsonDocument body(call.exchange->request.body);
+  const std::optional<std::chrono::nanoseconds> threshold = parse_go_duration(body["threshold"].text());
+  if (!threshold || threshold->count() < 0)
+    return respond_error(api_, *call.exchange, 400, "the threshold must be a duration such as 100ms, or 0 for no log");
+  pb::LookRequest request;
+  request.set_slow_log_ns(threshold->count());
+  cluster::fill(*request.mutable_user(), call.credentials);
+  log::info("activity", "changed the slow query log, threshold=" + go_duration_text(*threshold) +
+                            (call.credentials.username.empty() ? "" : " user=" + call.credentials.username));
+  show(call, request, slow_log_json);
 }
 
 void Activity::cancel(const http::Call& call, bool of_console) {

@@ -9,6 +9,7 @@
 #include "base/workers.h"
 #include "console/local_activity.h"
 #include "console/members.h"
+#include "console/recorder.h"
 #include "database/node.h"
 #include "http/api.h"
 
@@ -16,7 +17,7 @@ namespace rq::console {
 
 class Activity {
  public:
-  Activity(database::Node& node, http::Api& api, Members& members, Rng& rng);  // adds the routes
+  Activity(database::Node& node, http::Api& api, Members& members, Recorder& recorder, Rng& rng);  // adds the routes
   void add_console_routes();  // /console/api/statements and cancel, of earlier releases
   void stop() {
     workers_.stop();
@@ -30,7 +31,9 @@ class Activity {
   void authorize(const pb::LookRequest& request, const Members::Reply& reply);
   void serve(const pb::LookRequest& request, const Members::Reply& reply);
   bool refuses(const http::Call& call) const;
-  void show(const http::Call& call, pb::LookRequest::Part part, Render render);
+  void show(const http::Call& call, const pb::LookRequest& request, Render render);
+  void show_period(const http::Call& call);
+  void set_slow_log(const http::Call& call);
   void cancel(const http::Call& call, bool of_console);
   void cancel_on_earlier_release(Cancel cancel);
   void send(const Cancel& cancel);
@@ -39,6 +42,7 @@ class Activity {
   database::Node& node_;
   http::Api& api_;
   Members& members_;
+  Recorder& recorder_;
   const LocalActivity local_;
   Workers workers_{"activity", 1, 100};
   Workers cancels_{"cancel", 1, 100};  // they wait for the cluster, and must not delay the lists

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/json_writer.h"
+#include "console/diagnosis_rules.h"
 
 namespace rq::console {
 namespace {
@@ -29,6 +30,22 @@ std::string nodes_json(const std::vector<Answer>& answers) {
                 "it runs an earlier release, which reports no transactions and no waiting reads, and "
                 "divides the time of a request equally among its statements");
     if (answer.said) node.number_if_any("omitted", answer.said->omitted());
+    nodes.add(node);
+  }
+  return nodes.json();
+}
+
+std::string recorders_json(const std::vector<Answer>& answers) {
+  JsonArray nodes;
+  for (const Answer& answer : answers) {
+    JsonObject node;
+    node.text("id", answer.member.node_id).flag("responded", answer.said.has_value());
+    if (!answer.said)
+      node.text("error", why_silent(answer.said.error()));
+    else if (!answer.said->has_recorder())
+      node.text("error", "it runs an earlier release");
+    else
+      node.text_if_any("warning", answer.said->record_warning());
     nodes.add(node);
   }
   return nodes.json();
@@ -148,6 +165,40 @@ std::string top_json(const std::vector<Answer>& answers, std::size_t rows_max) {
       .raw("statements", statements.json())
       .raw("nodes", nodes_json(answers))
       .json();
+}
+
+std::string slow_json(const std::vector<Answer>& answers, const pb::Period& period) {
+  std::vector<pb::Workload> copies;
+  for (const Answer& answer : answers)
+    if (answer.said) copies.insert(copies.end(), answer.said->recorded().begin(), answer.said->recorded().end());
+  const std::vector<pb::Workload> workloads = best_copies(copies);
+  JsonArray causes, disks;
+  for (const auto& [expense, kind, summary, advice] : diagnose(workloads)) {
+    causes.add(JsonObject()
+                   .text("kind", kind)
+                   .number("cost_us", cost_us(expense))
+                   .text("summary", summary)
+                   .text_if_any("advice", advice)
+                   .text_if_any("user", expense.user())
+                   .raw("nodes", json_strings(expense.nodes()))
+                   .number("first", expense.first_ms())
+                   .number("last", expense.last_ms())
+                   .raw("statements", json_strings(expense.statements()))
+                   .text_if_any("plan", expense.plan()));
+  }
+  for (const pb::Workload& one : workloads)
+    disks.add(JsonObject().text("node", one.node()).number("syncs", one.syncs()).number("total_us", one.sync_us()));
+  return JsonObject()
+      .number("from", period.from_ms())
+      .number("to", period.to_ms())
+      .raw("causes", causes.json())
+      .raw("disks", disks.json())
+      .raw("nodes", recorders_json(answers))
+      .json();
+}
+
+std::string slow_log_json(const std::vector<Answer>& answers) {
+  return JsonObject().raw("nodes", recorders_json(answers)).json();
 }
 
 std::string console_json(const std::vector<Answer>& answers) {

@@ -65,7 +65,7 @@ Live::Live(database::Node& node, Members& members, http::Api& api, const http::S
     : node_(node), members_(members), api_(api), server_(server), workers_(workers), feed_(feed),
       on_demand_(api.database() != kMainDatabase), started_(started),
       events_(node.identity().node_id, node.clock(), [] {}), heard_(std::make_shared<Heard>()),
-      loop_({"console"}, [this] { return run(), Loop::kUntilWoken; }) {
+      loop_({"console"}, [this] { return pass(), Loop::kUntilWoken; }) {
   feed.add(api.database(), events_);
   events_.add("start", node.identity().node_id + (on_demand_ ? " opened the database " + api.database()
                                                              : " started, version " + node.identity().version));
@@ -105,16 +105,25 @@ void Live::wake() {
 bool Live::sleeps() {
   if (!audience_.empty()) wanted_ = node_.clock().now();
   if (!on_demand_ || node_.clock().now() - wanted_ < kLinger) return false;
-  samples_ = {};
-  sampler_.reset();
   observer_.reset();
   running_ = false;
   return true;
 }
 
+void Live::note_use() {
+  if (on_demand_) loop_.wake_within(kEvery - milliseconds(50));
+}
+
+void Live::pass() {
+  if (!sampler_) sampler_.emplace(node_, api_, server_);
+  std::unique_lock lock(mutex_);
+  const bool is_watched = running_;
+  lock.unlock();
+  is_watched ? run() : take_sample();
+}
+
 void Live::run() {
   SteadyTime next = node_.clock().now();
-  sampler_.emplace(node_, api_, server_);
   observer_.emplace(node_, events_);
   std::unique_lock lock(mutex_);
   while (!stopping_) {
@@ -159,10 +168,12 @@ void Live::do_chore() {
 
 void Live::take_sample() {
   pb::Sample sample = sampler_->take();
-  observer_->look(sample);
+  if (observer_) observer_->look(sample);
   const std::lock_guard lock(mutex_);
   samples_.push_back(std::move(sample));
   if (samples_.size() > kSamples) samples_.pop_front();
+  while (on_demand_ && milliseconds(samples_.back().wall_ms() - samples_.front().wall_ms()) > seconds(kSamples))
+    samples_.pop_front();
   sampled_ = node_.clock().now();
 }
 
@@ -301,7 +312,7 @@ void Live::serve(const pb::LookRequest& request, const Members::Reply& reply) {
   if (on_demand_ && request.samples() > 0) {
     const std::lock_guard lock(mutex_);
     wake();
-    if (samples_.empty() && !stopping_) {
+    if ((samples_.empty() || node_.clock().now() - sampled_ > 2 * kEvery) && !stopping_) {
       waiting_.emplace_back([this, request, reply] { answer_with_files(request, reply); });
       return;
     }
@@ -328,6 +339,7 @@ pb::LookResponse Live::answer(const pb::LookRequest& request) const {
     const std::size_t count = std::min<std::size_t>(request.samples(), samples_.size());
     for (auto sample = samples_.end() - static_cast<std::ptrdiff_t>(count); sample != samples_.end(); ++sample)
       *out.add_samples() = *sample;
+    out.set_omits_idle(on_demand_);
     out.set_newest_age_ms(
         static_cast<std::uint32_t>(std::chrono::duration_cast<milliseconds>(node_.clock().now() - sampled_).count()));
   }
@@ -448,8 +460,8 @@ void append_history(std::string& out, const std::vector<Answer>& answers, std::i
       } else if (second - last[i] > 1) {  // two samples may fall into one second, and none into the next
         nodes[i].sample.reset();
       }
-      nodes[i].ask_others = last[i] == 0;
-      nodes[i].hangs = !nodes[i].sample && last[i] != 0 && seconds(second - last[i]) < kHangs;
+      nodes[i].ask_others = last[i] == 0 || (!nodes[i].sample && answers[i].said->omits_idle());
+      nodes[i].hangs = !nodes[i].sample && !nodes[i].ask_others && seconds(second - last[i]) < kHangs;
       nodes[i].error = nodes[i].sample ? "" : "no data for this time";
     }
     if (!std::exchange(first, false)) out += ',';

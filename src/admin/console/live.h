@@ -4,7 +4,8 @@
 // member for its newest sample, by one call a second, however many browsers look; what it makes of the answers is
 // rendered once. Nobody looks: nobody asks.
 //
-// A database other than `main` has a thread and samples only while a console on any node shows it, and a minute longer.
+// A database other than `main` has a thread only while a console on any node shows it, and a minute longer. At other
+// times it takes samples only while it is in use.
 //
 // Threads: the loop `console`, whose pass lasts as long as it takes samples; calls of other nodes come on the
 // transport's, requests on net threads. stop() ends the streams, and may be called twice.
@@ -42,6 +43,7 @@ class Live {
        LogFeed& feed, WallTime started);
   ~Live() { stop(); }
   void stop();
+  void note_use();  // of the database: a sample is taken within a second
 
   // Puts more into the answers of this node. Before there are questions.
   using Teller = std::function<void(const pb::LookRequest&, pb::LookResponse&)>;
@@ -63,6 +65,7 @@ class Live {
 
   void wake();    // with mutex_ held
   bool sleeps();  // likewise; true: the thread must end
+  void pass();
   void run();
   void serve(const pb::LookRequest& request, const Members::Reply& reply);
   void serve_waiting();

@@ -58,7 +58,9 @@ Members::Members(database::Node& node) : node_(node) {
 }
 
 void Members::serve(const pb::LookRequest& request, Reply reply) const {
-  const Server& server = request.statements() || !request.cancel().empty() ? activity_ : console_;
+  const bool is_activity = request.statements() || !request.cancel().empty() || request.has_period() ||
+                           request.has_workload() || request.has_slow_log_ns();
+  const Server& server = is_activity ? activity_ : console_;
   if (!server) return reply(fail(Errc::Unsupported));
   server(request, std::move(reply));
 }

@@ -30,7 +30,7 @@ class Members {
   // A server must not block. It calls `reply` once, on any thread. Without one, a request gets Errc::Unsupported.
   using Reply = std::function<void(Result<pb::LookResponse>)>;
   using Server = std::function<void(const pb::LookRequest&, Reply reply)>;
-  void serve_activity(Server server) { activity_ = std::move(server); }  // requests with `statements` or `cancel`
+  void serve_activity(Server server) { activity_ = std::move(server); }  // the requests of activity.h
   void serve_console(Server server) { console_ = std::move(server); }    // all others
 
   // Calls `done` once, on any thread, with the members in the order of their IDs: when all have responded or their time

@@ -150,6 +150,8 @@ void SignIn::me(http::Call& call) {
   sessions.who(call.credentials.username, call.credentials.password,
                [this, &sessions, show, exchange = call.exchange, session = call.session](const Result<Found>& found) {
                  const Found user = found ? *found : std::nullopt;
+                 if (found && !user && !exchange->request.authorization.empty())
+                   api_.audit_refusal(api_.claimed_credentials(exchange->request), "/console/api/me");
                  const bool renews = session && user &&
                                      auth::end_of_session(session->token) - clock_.wall() < kSessionTime - kRenewAfter;
                  if (!renews) return show(user, {});
@@ -183,7 +185,10 @@ void SignIn::log_in(http::Call& call) {
       login->username, login->password,
       [this, &sessions, login = *login, exchange = call.exchange](const Result<std::optional<auth::User>>& user) {
         if (!user) return respond_error(api_, *exchange, 503, user.error().text());
+        const http::Credentials given{login.username, login.password, exchange->request.address()};
+        if (!*user) api_.audit_refusal(given, "/console/api/login");
         if (!*user) return respond_error(api_, *exchange, 401, "wrong user name or password");
+        api_.audit(log::Audited::Login, "logged in to the console", given);
         {
           const std::lock_guard lock(logins_.mutex);
           logins_.tries.right(login.username);

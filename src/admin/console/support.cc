@@ -49,7 +49,7 @@ Support::Support(database::Node& node, http::Api& api, Live& live) : node_(node)
   });
   api.add({"/console/api/support", http::Match::Exact, {"GET"}, {"ui", "status"}, [this](http::Call& call) {
              show(call);
-           }});
+           }, {.downloads = true}});
 }
 
 void Support::collect(std::function<void(std::vector<pb::File>)> done) const {

@@ -1,14 +1,16 @@
-// .activity, .cancel and .top (docs/reference/http.md#activity).
+// .activity, .cancel, .top, .slow and .slowlog (docs/reference/http.md#activity).
 #include <algorithm>
 
 #include "base/go_text.h"
+#include "base/json_writer.h"
 #include "base/strings.h"
+#include "shell/period.h"
 #include "shell/session.h"
 
 namespace rq::shell {
 namespace {
 
-constexpr std::size_t kTopRows = 20;
+constexpr std::size_t kTopRows = 20, kSlowCauses = 5;
 constexpr std::size_t kColumnBytes = 120;  // of a statement, in the modes that align columns
 
 Json sql_of(const Json& row, Mode mode) {
@@ -39,6 +41,35 @@ std::string state_of(const Json& statement) {
   std::ranges::replace(waits_for, '_', ' ');
   if (!waits_for.empty()) return "waiting for " + waits_for;
   return statement.has("index") ? "applying entry " + statement["index"].text() : "running";
+}
+
+std::string time_of(const Json& unix_ms, const char* format) {
+  return local_time_text(to_number<std::int64_t>(unix_ms.text()).value_or(0) / 1000, format);
+}
+
+// An ORM's list of columns would hide the table and the condition.
+std::string without_columns(std::string sql) {
+  const std::size_t from = sql.find(" FROM ");
+  if (sql.starts_with("SELECT ") && from != std::string::npos && from > 40 && sql.find('(') > from)
+    sql.replace(0, from, "SELECT ...");
+  return sql;
+}
+
+std::string cause_text(const Json& cause) {
+  std::string out = cause["summary"].text() + "\n";
+  const auto line = [&out](const char* label, std::string text) {
+    std::ranges::replace_if(
+        text, [](unsigned char byte) { return byte < ' '; }, ' ');
+    if (!text.empty()) out.append("   ").append(label).append(text).append("\n");
+  };
+  std::string when = time_of(cause["first"], "%a %H:%M");
+  if (cause["last"].text() != cause["first"].text()) when += " to " + time_of(cause["last"], "%a %H:%M");
+  for (const Json& node : cause["nodes"].elements()) when += ", node " + node.text();
+  line("when: ", cause.has("user") ? when + ", user " + cause["user"].text() : when);
+  for (const Json& sql : cause["statements"].elements()) line("sql:  ", without_columns(sql.text()));
+  line("plan: ", cause["plan"].text());
+  line("fix:  ", cause["advice"].text());
+  return out;
 }
 
 }  // namespace
@@ -110,6 +141,30 @@ void Session::run_top(const std::string& argument) {
     rows.values.push_back({thousandths(row["total_us"]), row["calls"], thousandths(row["mean_us"]),
                            thousandths(row["max_us"]), row["rows"], row["errors"], sql_of(row, settings_.render.mode)});
   show_rows(rows);
+  note_incomplete((*json)["nodes"]);
+}
+
+void Session::run_slow(const std::string& argument) {
+  const Result<Period> period = parse_period(argument, unix_ms(SystemClock().wall()) / 1000 + 1);
+  if (!period) return error(period.error().detail);
+  const std::string query = "?from=" + std::to_string(period->from * 1000) + "&to=" + std::to_string(period->to * 1000);
+  const std::optional<Json> json = request_activity({.method = "GET", .target = "activity/slow" + query});
+  if (!json) return;
+  const auto& causes = (*json)["causes"].elements();
+  print(time_of((*json)["from"], "%F %H:%M") + " to " + time_of((*json)["to"], "%F %H:%M %Z") +
+        (causes.empty() ? ": nothing expensive is recorded\n" : ", the worst cause first\n"));
+  for (std::size_t i = 0; i < std::min(causes.size(), kSlowCauses); ++i)
+    print(std::to_string(i + 1) + ". " + cause_text(causes[i]));
+  note_incomplete((*json)["nodes"]);
+}
+
+void Session::run_slowlog(const std::string& argument) {
+  web::Request request{.method = "POST", .target = "activity/slow-log"};
+  request.headers.emplace_back("Content-Type", "application/json");
+  request.body = JsonObject().text("threshold", argument == "off" ? "0" : argument).json();
+  const std::optional<Json> json = request_activity(std::move(request));
+  if (!json) return;
+  print("slow query log of this database: " + argument + ", on each node until it restarts\n");
   note_incomplete((*json)["nodes"]);
 }
 

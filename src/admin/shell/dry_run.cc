@@ -33,7 +33,7 @@ bool DryRun::is_harmless(std::string_view command) {
        ".headers",   ".help",      ".history", ".import",    ".indexes",    ".leader",      ".mode",
        ".nodes",     ".nullvalue", ".once",    ".output",    ".quit",       ".read",        ".ready",
        ".schema",    ".show",      ".status",  ".sync",      ".sysdump",    ".tables",      ".timer",
-       ".top",       ".use",       ".users",   ".watch",     "exit",        "quit"});
+       ".top",       ".use",       ".users",   ".watch",     "exit",        "quit",         ".slow"});
   return std::ranges::count(kAllowed, command) > 0;
 }
 

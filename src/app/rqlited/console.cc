@@ -73,8 +73,9 @@ class Console final : public Part {
   void start(const Surroundings& around) override {
     SystemRng rng;
     members_.emplace(around.node);
-    activity_.emplace(around.node, around.api, *members_, rng);
-    if (off_) return;
+    recorder_.emplace(around.node, *members_, around.database.is_main());
+    activity_.emplace(around.node, around.api, *members_, *recorder_, rng);
+    if (off_) return recorder_->start([] {});
     const bool is_main = around.database.is_main();
     if (is_main) {
       shared_ = std::make_shared<Shared>();
@@ -90,6 +91,7 @@ class Console final : public Part {
       auth::Sessions::of(*authority)
           .allow(around.clock, [&view = around.node.view()] { return view.keys().session_key; });
     live_.emplace(around.node, *members_, around.api, around.server, around.workers, shared_->feed, around.started);
+    recorder_->start([this] { live_->note_use(); });
     if (authority != nullptr)
       shared_->logouts = &logouts_.emplace(auth::Sessions::of(*authority), *live_, *disk_, around.workers,
                                            around.options.data_dir + "/console-logouts");
@@ -113,7 +115,12 @@ class Console final : public Part {
     around.api.add({std::string(kPath), http::Match::Prefix, {"GET", "HEAD"}, {}, file, {.typed = false}});
   }
 
+  void put_health(pb::health::Copy& copy) const override {
+    if (recorder_) copy.set_lock_holder(recorder_->lock_holder());
+  }
+
   void stop() override {
+    if (recorder_) recorder_->stop();
     if (live_) live_->stop();
     if (activity_) activity_->stop();
   }
@@ -127,6 +134,7 @@ class Console final : public Part {
   std::optional<console::Live> live_;
   std::optional<console::Logouts> logouts_;
   std::optional<console::SignIn> sign_in_;
+  std::optional<console::Recorder> recorder_;
   std::optional<console::Activity> activity_;
   std::optional<console::Support> support_;
   std::optional<console::Check> check_;

@@ -32,6 +32,7 @@ class DatabaseCheck {
   void run() {
     for (const Member& member : cluster_.members) check_copy(member);
     check_blocking_write();
+    check_lock_holder();
     if (!check_state()) return;
     check_quorum();
     check_intended_voters();
@@ -97,6 +98,12 @@ class DatabaseCheck {
             std::to_string(copy->applied_index() + 1) +
             (copy->running_statement().empty() ? "" : ": " + copy->running_statement()),
         "to stop it, run `rqlite -D " + name_ + "`, find its ID with `.activity` and run `.cancel ID`; otherwise wait");
+  }
+
+  void check_lock_holder() {
+    if (group_.leading == nullptr || group_.leading->lock_holder().empty()) return;
+    add(Level::Warning, "lock_holder", group_.leading->lock_holder(),
+        "run `.slow` in `rqlite -D " + name_ + "` for its statements, and move slow work out of that transaction");
   }
 
   void check_distance() {

@@ -64,6 +64,7 @@ struct StatementResult {
 struct Tally {
   bool failed = false;
   bool too_long = false;   // it stands for rows that were given up after they exceeded what an idempotency key stores
+  std::uint32_t scanned = 0;  // steps of full scans; it may differ between nodes
   std::uint64_t rows = 0;  // changed, or else returned
 };
 

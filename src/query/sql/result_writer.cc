@@ -50,6 +50,11 @@ Effect effect_of(const Statement& statement, const command::Counters& counters, 
   return effect;
 }
 
+std::uint32_t take_scanned(const Statement& statement, const Format& format) {
+  if (!format.counts_scans || statement.handle() == nullptr) return 0;
+  return static_cast<std::uint32_t>(sqlite3_stmt_status(statement.handle(), SQLITE_STMTSTATUS_FULLSCAN_STEP, 1));
+}
+
 bool is_error(int code) { return code != SQLITE_OK && code != SQLITE_ROW && code != SQLITE_DONE; }
 
 tl::unexpected<Error> step_failed(const Statement& statement, int code) {
@@ -118,7 +123,8 @@ Format format_of(const pb::Request& request, EncoderChoice encoders) {
   return {.encoder = encoders == nullptr ? &json_encoder() : &encoders(request.render()),
           .render = request.render(),
           .describes = request.has_session(),
-          .advises = true};
+          .advises = true,
+          .counts_scans = !request.load()};
 }
 
 Failure last_failure(Connection& connection, bool compiling) {
@@ -150,7 +156,8 @@ void ResultWriter::changes(const Statement& statement, const command::Counters& 
   const Effect effect = effect_of(statement, counters, format_);
   const std::size_t begin = begin_element();
   format_.encoder->changes(outcome_.results, format_.render, effect, watch);
-  if (auto* const described = end_element(begin, {.rows = static_cast<std::uint64_t>(effect.affected)})) {
+  const auto rows = static_cast<std::uint64_t>(effect.affected);
+  if (auto* const described = end_element(begin, {.scanned = take_scanned(statement, format_), .rows = rows})) {
     described->affected = effect.affected;
     described->rowid = effect.rowid;
   }
@@ -205,7 +212,7 @@ Result<bool> ResultWriter::write_rows(Statement& statement, int& code, const Sto
   const Effect effect = effect_of(statement, {sqlite3_last_insert_rowid(db), sqlite3_changes64(db)}, format_);
   encoder.end(outcome_.results, more, effect, watch);
   if (effect.affected != 0) count = static_cast<std::uint64_t>(effect.affected);
-  if (auto* const described = end_element(begin, {.rows = count})) {
+  if (auto* const described = end_element(begin, {.scanned = take_scanned(statement, format_), .rows = count})) {
     described->affected = effect.affected;
     described->rowid = effect.rowid;
     described->more = more;

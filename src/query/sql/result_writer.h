@@ -24,6 +24,7 @@ struct Format {
   ResultLimits limits = {};
   bool omits_insert_id = false;  // it is not final: a concurrent transaction gets its rowids at COMMIT
   bool advises = false;  // errors include Failure::advice; not in stored responses, which all versions must agree on
+  bool counts_scans = false;  // resets SQLite's counter, on which the result of a load depends (DeferredKeys)
 };
 Format format_of(const pb::Request& request, EncoderChoice encoders);
 

@@ -16,6 +16,7 @@ using std::chrono::nanoseconds;
 // then counts for as many. A statement that is slow or fails is always counted, and once.
 constexpr unsigned kOneOf = 8;
 constexpr auto kAlwaysCounted = std::chrono::milliseconds(1);
+constexpr auto kWorthAPlan = std::chrono::milliseconds(2);
 
 std::size_t hash_of(std::string_view sql, pb::Request::Kind kind) {
   return std::hash<std::string_view>()(sql) + static_cast<std::size_t>(kind);
@@ -39,6 +40,8 @@ struct Totals {
   std::uint64_t calls = 0, errors = 0, rows = 0;
   nanoseconds sum{0}, longest{0};
   std::array<std::uint32_t, Histogram::kBuckets> times{};
+  const std::string* shape = nullptr;  // of its key; these two are set by Place::count()
+  std::size_t shape_hash = 0;
 
   void add(const command::Progress::Cost& cost, unsigned weight) {
     calls += weight;
@@ -70,25 +73,44 @@ struct Statements::Place {
   mutable std::mutex mutex;  // guards the others; nearly always free
   std::map<Key, Totals> texts;
   std::unordered_map<std::size_t, Totals*> known;  // by the hash of a text as it came
+  std::unordered_map<std::size_t, Recent> recent;  // by the hash of shape and user
   bool crowded = false;
   unsigned skipped = 0;
   std::size_t forgotten = 0;  // texts that make_room() has taken out of `known`
 
-  // `known_as`: what counts this text, if the caller has it; it is kept up to date.
-  void count(const std::string& sql, pb::Request::Kind kind, const command::Progress::Cost& cost, Totals*& known_as) {
-    if (known_as != nullptr) return known_as->add(cost, 1);
+  // `known_as`: what counts this text, if the caller has it; it is kept up to date. Returns for how many
+  // executions this one has counted.
+  unsigned count(const std::string& sql, pb::Request::Kind kind, const command::Progress::Cost& cost,
+                 Totals*& known_as) {
+    if (known_as != nullptr) return known_as->add(cost, 1), 1;
     const std::size_t hash = hash_of(sql, kind);
-    if (const auto found = known.find(hash); found != known.end()) return (known_as = found->second)->add(cost, 1);
+    if (const auto found = known.find(hash); found != known.end()) return (known_as = found->second)->add(cost, 1), 1;
     const bool sampled = crowded && cost.time < kAlwaysCounted && !cost.tally.failed;
-    if (sampled && ++skipped % kOneOf != 0) return;
+    if (sampled && ++skipped % kOneOf != 0) return 0;
     if (texts.size() >= kTexts) make_room();
     if (known.size() >= kRemembered) {
       known.clear();
       crowded = true;
     }
     Shape shape = shape_of(sql, kTextBytes);
-    known_as = known[hash] = &texts[{kind, shape.undecided, std::move(shape.text)}];
+    auto& [key, totals] = *texts.try_emplace({kind, shape.undecided, std::move(shape.text)}).first;
+    totals.shape = &key.text;
+    totals.shape_hash = std::hash<std::string>()(key.text);
+    known_as = known[hash] = &totals;
     known_as->add(cost, sampled ? kOneOf : 1);
+    return sampled ? kOneOf : 1;
+  }
+
+  Recent& recent_of(const Totals& totals, std::string_view user) {
+    const std::size_t hash = totals.shape_hash + (user.empty() ? 0 : std::hash<std::string_view>()(user));
+    if (const auto found = recent.find(hash); found != recent.end()) return found->second;
+    if (recent.size() >= kTexts) {
+      std::vector<nanoseconds> costs;
+      for (const auto& one : recent) costs.push_back(one.second.cost());
+      std::ranges::nth_element(costs, costs.begin() + kTexts / 2);
+      std::erase_if(recent, [&](const auto& one) { return one.second.cost() <= costs[kTexts / 2]; });
+    }
+    return recent[hash] = {.user = std::string(user), .shape = *totals.shape, .example = {}};
   }
 
   // The half that took least goes. Texts that differ only in double-quoted values are merged first, which may suffice.
@@ -114,7 +136,7 @@ Statements::Statements(const Clock& clock) : clock_(clock), since_(clock.wall())
 Statements::~Statements() = default;
 
 void Statements::ran(const pb::Request& request, const command::Progress& progress, const command::Outcome& outcome,
-                     nanoseconds took) {
+                     nanoseconds took, std::string_view user) {
   const int count = request.statements_size();
   Place& place = places_[own_number()];
   const std::lock_guard lock(place.mutex);
@@ -123,11 +145,54 @@ void Statements::ran(const pb::Request& request, const command::Progress& progre
     const std::string& sql = request.statements(i).sql();
     if (i > 0 && sql != request.statements(i - 1).sql()) totals = nullptr;
     command::Progress::Cost cost = progress.cost(i);
+    const bool is_work = cost.ran && !request.statements(i).has_setting();  // `took` is mostly waiting
     if (!cost.ran && count == 1 && outcome.tallies.size() == 1) cost = {true, outcome.tallies[0], took};
     if (!cost.ran) continue;
     cost.tally.failed = cost.tally.failed || !outcome.error.empty();
-    place.count(sql, request.kind(), cost, totals);
+    const unsigned weight = place.count(sql, request.kind(), cost, totals);
+    if (weight == 0 || !is_work) continue;
+    Recent& recent = place.recent_of(*totals, user);
+    recent.calls += weight;
+    recent.requests += i + 1 == count ? weight : 0;
+    recent.rows += cost.tally.rows * weight;
+    recent.scanned += std::uint64_t{cost.tally.scanned} * weight;
+    recent.sum += cost.time * weight;
+    if ((recent.example.empty() || cost.time > recent.longest) && recent.cost() >= kWorthAPlan &&
+        sql.size() <= kRawBytes)
+      recent.example = sql;
+    recent.longest = std::max(recent.longest, cost.time);
   }
+}
+
+std::vector<Statements::Recent> Statements::take_recent() {
+  std::unordered_map<std::size_t, Recent> all;
+  for (Place& place : places_) {
+    std::unique_lock lock(place.mutex);
+    auto taken = std::exchange(place.recent, {});
+    lock.unlock();
+    all.merge(taken);  // leaves those that another thread has run too
+    for (auto& [hash, more] : taken) {
+      Recent& sum = all[hash];
+      if (!more.example.empty() && (sum.example.empty() || more.longest > sum.longest)) sum.example.swap(more.example);
+      sum.calls += more.calls;
+      sum.requests += more.requests;
+      sum.rows += more.rows;
+      sum.scanned += more.scanned;
+      sum.sum += more.sum;
+      sum.longest = std::max(sum.longest, more.longest);
+    }
+  }
+  std::vector<Recent> out;
+  for (auto& one : all) out.push_back(std::move(one.second));
+  std::ranges::sort(out, std::ranges::greater(), &Recent::cost);
+  return out;
+}
+
+bool Statements::has_recent() const {
+  return std::ranges::any_of(places_, [](const Place& place) {
+    const std::lock_guard lock(place.mutex);
+    return !place.recent.empty();
+  });
 }
 
 std::vector<Statements::Use> Statements::uses(const Redactor& redact) const {
@@ -197,7 +262,9 @@ Statements::Listing Statements::running(std::size_t count_max, const Redactor& r
     std::ranges::sort(all, runs_longer, [](const auto& one) -> const Seen& { return one.first; });
     all.resize(std::min(all.size(), count_max));
     for (auto& [seen, one] : all) {
-      seen.text = one->request_.statements(seen.id.statement).sql().substr(0, kRawBytes);
+      int shown = seen.id.statement;  // a session puts its settings before the client's statements
+      while (shown + 1 < seen.statements && one->request_.statements(shown).has_setting()) ++shown;
+      seen.text = one->request_.statements(shown).sql().substr(0, kRawBytes);
       seen.user = one->user_;
       out.seen.push_back(std::move(seen));
     }

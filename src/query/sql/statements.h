@@ -38,7 +38,20 @@ class Statements {
   // Counts the statements that `progress` has seen run. If it has seen none, a request of one statement that has a
   // result is counted with `took`: VACUUM and COMMIT do not report their progress.
   void ran(const pb::Request& request, const command::Progress& progress, const command::Outcome& outcome,
-           std::chrono::nanoseconds took);
+           std::chrono::nanoseconds took, std::string_view user = {});
+
+  // What one statement of one user has cost since the last take_recent().
+  struct Recent {
+    static constexpr std::chrono::microseconds kRoundTrip{250};  // assumed for each request
+    std::string user;
+    std::string shape;    // Shape::text, so it may have values
+    std::string example;  // a complete text with its values, for the query plan; empty while it has cost little
+    std::uint64_t calls = 0, requests = 0, rows = 0, scanned = 0;
+    std::chrono::nanoseconds sum{0}, longest{0};
+    std::chrono::nanoseconds cost() const { return sum + kRoundTrip * static_cast<std::int64_t>(requests); }
+  };
+  std::vector<Recent> take_recent();  // by cost, the largest first
+  bool has_recent() const;
 
   struct Use {
     std::string text;

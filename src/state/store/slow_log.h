@@ -35,10 +35,11 @@ class SlowLog {
   using Later = std::function<bool(std::function<void()>)>;
   SlowLog(std::chrono::nanoseconds threshold, const Clock& clock, Explain explain, Later explain_later);
 
-  bool on() const { return threshold_.count() > 0; }
+  bool on() const { return threshold_.load().count() > 0; }
+  void set_threshold(std::chrono::nanoseconds threshold) { threshold_ = threshold; }
   void took(const pb::Request& request, const command::Progress& progress, std::chrono::nanoseconds time,
             std::string_view where) {
-    if (on() && time >= threshold_) tell(request, progress, time, where);
+    if (on() && time >= threshold_.load()) tell(request, progress, time, where);
   }
   std::int64_t count() const { return count_.load(std::memory_order_relaxed); }
 
@@ -47,7 +48,7 @@ class SlowLog {
             std::string_view where);
   bool may_tell(std::uint64_t& left_out);
 
-  const std::chrono::nanoseconds threshold_;  // 0: off
+  std::atomic<std::chrono::nanoseconds> threshold_;  // 0: off
   const Clock& clock_;
   const Explain explain_;
   const Later explain_later_;

@@ -69,7 +69,7 @@ void Store::open_transactions() {
   const auto ran = [this](const transaction::TransactionCall& call, const command::Outcome& outcome) {
     const std::chrono::nanoseconds took = clock_.now() - call.begun;
     count(call.request);
-    statements_.ran(call.request, call.progress, outcome, took);
+    statements_.ran(call.request, call.progress, outcome, took, call.user);
     slow_log_.took(call.request, call.progress, took, "transaction");
   };
   const auto checkpoint = [this] {

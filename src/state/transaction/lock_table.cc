@@ -131,6 +131,17 @@ bool LockTable::holds(Owner owner, const RowLock& lock) const {
   return found != parties_.end() && missing(found->second, {&lock, 1}).empty();
 }
 
+std::map<LockTable::Owner, LockTable::Owner> LockTable::waits() const {
+  const std::lock_guard lock(mutex_);
+  std::map<Owner, Owner> out;
+  for (const auto& [rank, party] : queue_) {
+    Parties others = holders_against(*party, party->wanted);
+    if (others.empty()) others = waiters_against(*party, party->wanted);
+    if (!others.empty()) out[party->owner] = others.front()->owner;
+  }
+  return out;
+}
+
 std::vector<LockTable::Owner> LockTable::blockers(Owner owner) const {
   const std::lock_guard lock(mutex_);
   const auto found = parties_.find(owner);

@@ -62,6 +62,7 @@ class LockTable {
 
   [[nodiscard]] bool holds(Owner owner, const RowLock& lock) const;
   [[nodiscard]] std::vector<Owner> blockers(Owner owner) const;  // empty unless it waits
+  [[nodiscard]] std::map<Owner, Owner> waits() const;            // each waiter, and one of its blockers
   struct Stats {
     std::size_t locks = 0, waiting = 0;
     std::uint64_t waits = 0, deadlocks = 0;

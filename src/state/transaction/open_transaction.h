@@ -38,6 +38,7 @@ struct TransactionFacts {
   bool holds_write_lock = false, holds_row_locks = false;
   LockTable::Owner row_owner = 0;  // 0: it has no row locks
   std::vector<LockTable::Owner> blocked_by = {};
+  std::string locking_sql = {};  // the first statements since it asked for a lock, with values; each ends with a NUL
 };
 
 class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
@@ -173,10 +174,10 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   int at_ = 0;             // the statement of the request that is in progress
   pb::Request statement_;  // that alone
 
-  mutable std::mutex mutex_;               // guards the next seven, and changes of life_
+  mutable std::mutex mutex_;               // guards the next eight, and changes of life_
   std::shared_ptr<TransactionCall> call_;  // in progress; null: it is idle
   Error why_;
-  std::string last_sql_;
+  std::string last_sql_, locking_sql_;
   std::weak_ptr<Committer::Commit> submitted_;
   std::weak_ptr<Gate::Turn> latest_turn_;
   std::uint32_t last_step_ = 0;  // command::Options::step

@@ -5,6 +5,7 @@ import { notify } from "../lib/dialog.js";
 import { el, setText } from "../lib/el.js";
 import { clock } from "../lib/format.js";
 import { inTime } from "../lib/results.js";
+import { slowPanel } from "../lib/slow.js";
 
 /**
  * @typedef {object} Use  of one text on all nodes
@@ -119,6 +120,7 @@ export async function show(view) {
     incomplete,
     panel("Running now", "Statement", running),
     panel("Open transactions", "Latest statement", transactions),
+    slowPanel(view.signal, open, gaps),
     el(
       "section",
       { class: "panel", "aria-label": "Slow and frequent" },

@@ -1,0 +1,62 @@
+// Recorder: keeps the activity record of one database, from which `.slow` explains a past period
+// (docs/reference/slow-periods.md). A leader also sends its entries to the other members, so they outlive its machine.
+//
+// Threads: the loop `recorder`. report() and keep_copy() on any that may block, and lock_holder() on any.
+// Crash behavior: the last ten seconds are lost.
+#pragma once
+
+#include <functional>
+#include <mutex>
+#include <optional>
+#include <string>
+
+#include "base/loop.h"
+#include "console/diagnosis_rules.h"
+#include "console/members.h"
+#include "console/workload_files.h"
+#include "console/workload_meter.h"
+
+namespace rq::console {
+
+class Recorder {
+ public:
+  // `is_main`: findings need only the cluster's status permission, which shows the SQL of no other database.
+  Recorder(database::Node& node, Members& members, bool is_main) : node_(node), members_(members), is_main_(is_main) {}
+  void start(std::function<void()> in_use);  // which is called at least once a second while the database is in use
+  void stop();                               // saves the last entries; may be called twice
+
+  void report(store::Store& store, const pb::Period& period, pb::LookResponse& out);
+  void keep_copy(store::Store& store, const pb::Workload& workload);
+  [[nodiscard]] std::string lock_holder() const;  // for the finding; empty: there was none in the last minute
+
+ private:
+  struct Open {
+    explicit Open(store::Store& store) : meter(store), files(store.disk(), store.data_dir()) {}
+    WorkloadMeter meter;
+    WorkloadFiles files;
+  };
+  Pause pass();
+  Open& open(store::Store& store);  // these two with mutex_ held
+  void save(store::Store& store);
+  void note_holder(store::Store& store, const pb::Expense& holder);
+
+  database::Node& node_;
+  Members& members_;
+  const bool is_main_;
+  std::function<void()> in_use_;
+
+  std::mutex mutex_;  // guards the next five
+  std::optional<Open> open_;
+  std::int64_t begun_ms_ = 0;          // when the meter was last emptied
+  std::optional<SteadyTime> sampled_;  // only while samples are frequent
+  SteadyTime in_use_until_;
+  bool has_led_ = false;  // since begun_ms_
+
+  mutable std::mutex holder_mutex_;  // guards the next two
+  std::string holder_;
+  SteadyTime holder_until_;
+
+  Loop loop_{{"recorder"}, [this] { return pass(); }};
+};
+
+}  // namespace rq::console
