@@ -2,6 +2,7 @@
 """The activity record: who is blamed for waiting, what is stored, and what outlives a node."""
 
 import contextlib
+import re
 import subprocess
 import sys
 import zlib
@@ -24,6 +25,11 @@ def cause(node, kind, condition=lambda _: True):
         return [one for one in node.json("GET", "/activity/slow")["causes"] if one["kind"] == kind and condition(one)]
 
     return wait_for(found, f"a cause of the kind {kind}", pause=0.1)[0]
+
+
+def has_two_waiters(holder):
+    held = re.search(r"([\d.]+) (m?s) \(longest", holder["summary"])
+    return held and holder["cost_us"] > 1.3 * float(held[1]) * (1e3 if held[2] == "ms" else 1e6)
 
 
 def shell(node, command, database="main"):
@@ -63,7 +69,7 @@ def test_waiting_is_blamed_on_the_end_of_the_chain():
             waiter = clients.submit(middle.execute, "DELETE FROM t WHERE id = 1")
             wait_for(lambda: "blocked_by" in node.request("GET", "/activity")[1], "the first wait")
             clients.submit(node.execute, "UPDATE t SET v = v WHERE id = 2")
-            cause(node, "row_locks", lambda one: one["cost_us"] > 600_000)
+            cause(node, "row_locks", has_two_waiters)
             blamed = [one for one in node.json("GET", "/activity/slow")["causes"] if one["kind"] == "row_locks"]
             assert [one["statements"] for one in blamed] == [statements[:1]], blamed
             holder.commit()
