@@ -82,6 +82,7 @@ def test_the_remedies_name_only_commands_flags_and_routes_that_exist_and_every_c
         flags = subprocess.run([BINARY, *command.split(), "-h"], capture_output=True, text=True, check=True).stderr
         assert [one for one in re.findall(r" (-[a-z][-a-z]+[a-z])\b", text) if one not in flags] == [], command
     codes = set(re.findall(r'(?:Level::(?:Bad|Warning),\s+|\.code = )"(\w+)"', source)) - {"databases"}
+    codes.update(*re.findall(r'\.code = \w+ \? "(\w+)" : "(\w+)"', source))
     manual = (TOP / "docs/reference/findings.md").read_text().partition("## Codes")[2]
     assert codes == set(re.findall(r"(?m)^\| `(\w+)`", manual))
 

@@ -173,8 +173,8 @@ TEST_F(HistoryReplay, RestoresAroundAWriteWhileTheArchiveGrows) {
     const Index present = insert();
     archive();
     const Use second(*this);
-    const Result<WriteStates> states = restore_around(first.context,
-                                                      {first.timeline, index, 0, second.timeline, present});
+    const auto all = [](const auto&...) { return true; };
+    const auto states = restore_around(first.context, {first.timeline, index, index, second.timeline, present, all});
     ASSERT_TRUE(states) << error_text(states);
     EXPECT_EQ(dump_of(states->before), dumps_.at(before));
     EXPECT_EQ(dump_of(states->after), dumps_.at(index));
