@@ -17,6 +17,10 @@ target_link_options(rqlited PRIVATE -Wl,--gc-sections)         # crates bring mu
 set_target_properties(rqlited PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin LINKER_LANGUAGE CXX)
 if(CMAKE_BUILD_TYPE STREQUAL "Release")
   target_link_options(rqlited PRIVATE -Wl,--strip-debug)       # symbols stay: profiles and stack dumps name functions
+  # The linker keeps the first copy of an inline function, which must not be one that is optimized for size.
+  set(hot base net sql command command_pb session replica executor transaction store auth http database services)
+  list(TRANSFORM hot REPLACE ".+" "$<TARGET_FILE:rq_\\0>")
+  target_link_options(rqlited PRIVATE -Wl,--whole-archive ${hot} -Wl,--no-whole-archive)
 endif()
 
 # Looked up at each build: the commit changes more often than anything that makes CMake run again.
