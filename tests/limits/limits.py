@@ -52,6 +52,7 @@ CLAIMS = {
         "Time for a quorum": [writes.time_for_a_quorum],
         "Waiting to enter the Raft log": [Unreachable("needs a sync that hangs; replica/proposals_test.cc checks it")],
         "Executing a write": ["cluster/runaway:timeout_in_transactions_and_libsql"],
+        "One statement of a transaction": ["cluster/user_limits:a_time_limit_applies_to_every_front_end"],
         "Duration of an interactive transaction": [writes.transaction_duration],
         "The duration of an import": ["drivers/bulk:an_import_has_more_time_unless_the_statements_are_limited"],
         "A migration": ["drivers/waiting:a_working_migration_keeps_the_lock_until_its_own_timeout"],
