@@ -5,7 +5,9 @@ import contextlib
 import http.client
 import itertools
 import json
+import signal
 import threading
+import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
@@ -213,6 +215,18 @@ def test_a_replay_gets_the_time_and_random_values_only_of_its_own_request():
             assert not set(values(leader, sql, text)[0]) & set(original), (sql, text)
         assert values(leader, insert, context, "COMMIT")[0] == original
         assert leader.rows("SELECT v FROM t", "strong") == [[" ".join(original)]]
+
+
+def test_after_a_stall_an_expired_holder_ends_before_its_waiter():
+    with Cluster(1, ["-tx-turn-timeout", "1h", "-tx-timeout", "5s"]) as cluster:
+        node = with_table(cluster)
+        Connection(node).run("BEGIN READ COMMITTED", INSERT)
+        waiter = background.submit(Connection(node).attempt, "BEGIN READ COMMITTED", INSERT)
+        wait_for(lambda: waiter.done() or node.status("store.transactions")["waiting_to_write"], "the waiter")
+        node.freeze()
+        time.sleep(5)  # both limits pass
+        node.process.send_signal(signal.SIGCONT)
+        assert not waiter.result(), waiter.result()
 
 
 if __name__ == "__main__":

@@ -385,15 +385,16 @@ Pause Transactions::pass() {
 }
 
 SteadyTime Transactions::look() {
-  around_.gate.tick();
   const SteadyTime now = around_.clock.now();
-  SteadyTime next = around_.gate.next_deadline();
+  SteadyTime next = SteadyTime::max();
   {
     const std::lock_guard lock(mutex_);
     if (!drains_.empty()) next = std::min(next, drain_until_);
   }
   const std::vector<std::shared_ptr<OpenTransaction>> open = all();
   for (const auto& transaction : open) next = std::min(next, transaction->check(now));
+  around_.gate.tick();  // after them, so that no waiter is refused because of a holder that has expired
+  next = std::min(next, around_.gate.next_deadline());
   const bool any_reads = std::ranges::any_of(open, &OpenTransaction::reads);
   const WalLimit::Verdict wal = wal_limit_.look({.now = now,
                                                  .wal_bytes = around_.wal_bytes(),
