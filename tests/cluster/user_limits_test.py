@@ -35,7 +35,7 @@ def activity(cluster):
 
 
 def test_slow_queries_leave_room_for_others_and_end_with_their_user():
-    with ThreadPoolExecutor(40) as pool, SecureCluster(2, ["-db-max-ro-conns", "10"], history=False) as cluster:
+    with ThreadPoolExecutor(40) as pool, SecureCluster(2, history=False) as cluster:
         admin = cluster.start().leader()
         ana = ("ana", add_user(admin, "ana", "query")["secret"])
         slow = send_all(pool, cluster, ana, ENDLESS)
@@ -46,6 +46,18 @@ def test_slow_queries_leave_room_for_others_and_end_with_their_user():
         change(admin, "DELETE", "users/ana")
         assert [one.result()[0] for one in slow[:3] + slow[10:13]] == [401] * 6
         wait_for(lambda: not activity(cluster), "their end", 20)
+
+
+def test_only_the_default_limit_of_transactions_is_exceeded_for_another_user():
+    def begin(node):
+        return node.request("POST", "/db/query?tx=readonly", ["SELECT 1"])[0]
+
+    for limit, flags, status in ((128, [], 200), (2, ["-tx-max-open", "2"], 503)):
+        with SecureCluster(1, ["-tx-timeout", "1h", *flags], history=False) as cluster:
+            node = cluster.start().any()
+            assert [begin(node) for _ in range(limit + 1)] == [200] * limit + [503]
+            assert begin(node.login("app")) == status
+            node.kill()
 
 
 def test_other_changes_do_not_end_a_query():
