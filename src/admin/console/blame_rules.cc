@@ -3,11 +3,23 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/letters.h"
+#include "sql/statement_facts.h"
 
 namespace rq::console {
+namespace {
 
 using transaction::TransactionFacts;
+
+// Without transaction control: frameworks give each savepoint another name, so no two transactions would be alike.
+std::vector<std::string_view> work_in(std::string_view text) {
+  std::vector<std::string_view> out;
+  sql::StatementScanner scanner(text);
+  for (sql::StatementFacts facts; scanner.next(facts);)
+    if ((sql::examine(facts.text) & (sql::kTransactionControl | sql::kEmpty)) == 0) out.push_back(facts.text);
+  return out;
+}
+
+}  // namespace
 
 std::map<const TransactionFacts*, std::size_t> blame(const LockWaits& waits) {
   std::map<std::uint64_t, const TransactionFacts*> by_owner;
@@ -30,24 +42,24 @@ std::map<const TransactionFacts*, std::size_t> blame(const LockWaits& waits) {
   return out;
 }
 
-std::vector<std::string> shapes_of(const TransactionFacts& holder) {
+HeldStatements statements_of(const TransactionFacts& holder) {
   constexpr std::size_t kFirst = 3;
-  std::vector<std::string> out;
-  const auto add = [&out](std::string_view sql) {
+  HeldStatements out;
+  const auto add = [&out](std::string_view sql, bool is_complete) {
     std::string shape = sql::shape_of(sql, sql::Statements::kTextBytes).text;
-    // Frameworks give each savepoint another name, so no two transactions would be alike.
-    const std::string start = lower_case(shape.substr(0, 5));
-    if (shape.empty() || start == "begin" || start == "savep" || start == "relea" || start == "rollb") return;
-    std::erase(out, shape);
-    out.push_back(std::move(shape));
+    std::erase(out.shapes, shape);
+    out.shapes.push_back(std::move(shape));
+    out.last_sql = is_complete ? sql : "";
   };
-  for (std::string_view rest = holder.locking_sql; !rest.empty() && out.size() < kFirst;) {
-    const std::string_view sql = rest.substr(0, rest.find('\0'));
-    add(sql);
-    rest.remove_prefix(std::min(sql.size() + 1, rest.size()));
+  for (std::string_view rest = holder.locking_sql; !rest.empty();) {
+    const std::string_view text = rest.substr(0, rest.find('\0'));
+    for (const std::string_view sql : work_in(text))
+      if (out.shapes.size() < kFirst) add(sql, text.size() < 2 * sql::Statements::kTextBytes);
+    rest.remove_prefix(std::min(text.size() + 1, rest.size()));
   }
-  add(holder.sql);
-  if (out.empty()) out.emplace_back("BEGIN");
+  if (const auto latest = work_in(holder.sql); !latest.empty())
+    add(latest.back(), holder.sql.size() < sql::Statements::kRawBytes);
+  if (out.shapes.empty()) out.shapes.emplace_back("BEGIN");
   return out;
 }
 

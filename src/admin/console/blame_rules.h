@@ -21,7 +21,10 @@ struct LockWaits {
 // a holder that commits, or waits for an earlier commit, is not at fault.
 std::map<const transaction::TransactionFacts*, std::size_t> blame(const LockWaits& waits);
 
-// The first statements since it took its lock, and then its latest one, each as sql::Shape::text.
-std::vector<std::string> shapes_of(const transaction::TransactionFacts& holder);
+struct HeldStatements {
+  std::vector<std::string> shapes;  // the first since it took its lock, and then the latest, as sql::Shape::text
+  std::string last_sql;             // the last of them with its values; empty if it may be truncated
+};
+HeldStatements statements_of(const transaction::TransactionFacts& holder);
 
 }  // namespace rq::console

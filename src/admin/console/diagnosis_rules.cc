@@ -49,7 +49,9 @@ const char* lock_advice(const Expense& one) {
 
 Diagnosis diagnose_expense(const Expense& one) {
   const std::string waited = "writers waited " + rounded_time(one.waited_us());
-  const std::string held = rounded_time(one.time_us()) + " (longest " + rounded_time(one.max_us()) + ")";
+  // The longest includes its time before the first sample or waiter, and the sum does not.
+  const std::uint64_t held_us = std::max(one.time_us(), one.max_us());
+  const std::string held = rounded_time(held_us) + " (longest " + rounded_time(one.max_us()) + ")";
   const bool has_rows = one.kind() == Expense::ROW_LOCKS;
   if (has_rows || one.kind() == Expense::WRITE_LOCK)
     return {one, has_rows ? "row_locks" : "write_lock",

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/letters.h"
 #include "console/diagnosis_rules.h"
+#include "sql/statement_facts.h"
 #include "transaction/transactions.h"
 
 namespace rq::console {
@@ -31,17 +31,20 @@ Expense holder_expense(const TransactionFacts& holder, std::uint64_t interval_us
   Expense out = sampled_expense(holder.holds_row_locks ? Expense::ROW_LOCKS : Expense::WRITE_LOCK, interval_us,
                                 waiters);
   out.set_user(holder.user);
-  for (std::string& shape : shapes_of(holder)) out.add_statements(std::move(shape));
-  out.set_plan(holder.sql);
+  HeldStatements statements = statements_of(holder);
+  for (std::string& shape : statements.shapes) out.add_statements(std::move(shape));
+  out.set_plan(statements.last_sql);
   if (holder.state == TransactionFacts::State::Idle) out.set_idle_us(interval_us);
   return out;
 }
 
 // SQLite carries out some PRAGMAs while it compiles them, even for EXPLAIN.
 bool has_query_plan(std::string_view sql) {
-  const std::string start = lower_case(sql::without_values(sql, 20));
-  const auto words = {"select", "with", "insert", "replace", "update", "delete"};
-  return std::ranges::any_of(words, [&start](const char* word) { return start.starts_with(word); });
+  using enum sql::Verb;
+  sql::StatementFacts first;
+  sql::StatementScanner(sql).next(first);
+  const auto verbs = {Select, With, Insert, Replace, Update, Delete};
+  return std::ranges::count(verbs, first.verb) != 0;
 }
 
 }  // namespace
