@@ -1,6 +1,7 @@
 // .activity, .cancel, .top, .slow and .slowlog (docs/reference/http.md#activity).
 #include <algorithm>
 
+#include "base/database_name.h"
 #include "base/go_text.h"
 #include "base/json_writer.h"
 #include "base/strings.h"
@@ -62,8 +63,8 @@ std::string cause_text(const Json& cause) {
         text, [](unsigned char byte) { return byte < ' '; }, ' ');
     if (!text.empty()) out.append("   ").append(label).append(text).append("\n");
   };
-  std::string when = time_of(cause["first"], "%a %H:%M");
-  if (cause["last"].text() != cause["first"].text()) when += " to " + time_of(cause["last"], "%a %H:%M");
+  std::string when = time_of(cause["first"], "%F %H:%M");
+  if (cause["last"].text() != cause["first"].text()) when += " to " + time_of(cause["last"], "%F %H:%M");
   for (const Json& node : cause["nodes"].elements()) when += ", node " + node.text();
   line("when: ", cause.has("user") ? when + ", user " + cause["user"].text() : when);
   for (const Json& sql : cause["statements"].elements()) line("sql:  ", without_columns(sql.text()));
@@ -145,7 +146,8 @@ void Session::run_top(const std::string& argument) {
 }
 
 void Session::run_slow(const std::string& argument) {
-  const Result<Period> period = parse_period(argument, unix_ms(SystemClock().wall()) / 1000 + 1);
+  const std::int64_t now = unix_ms(SystemClock().wall()) / 1000 + 1;
+  const Result<Period> period = parse_period(argument, now);
   if (!period) return error(period.error().detail);
   const std::string query = "?from=" + std::to_string(period->from * 1000) + "&to=" + std::to_string(period->to * 1000);
   const std::optional<Json> json = request_activity({.method = "GET", .target = "activity/slow" + query});
@@ -155,6 +157,9 @@ void Session::run_slow(const std::string& argument) {
         (causes.empty() ? ": nothing expensive is recorded\n" : ", the worst cause first\n"));
   for (std::size_t i = 0; i < std::min(causes.size(), kSlowCauses); ++i)
     print(std::to_string(i + 1) + ". " + cause_text(causes[i]));
+  if (std::chrono::seconds(now - period->from) > std::chrono::days(7)) note("records are deleted after 7 days");
+  if ((client_.database().empty() || client_.database() == kMainDatabase) && has_named_databases())
+    note("this covers only the current database; select another with .use NAME");
   note_incomplete((*json)["nodes"]);
 }
 

@@ -17,7 +17,7 @@ import { el, setText } from "./el.js";
 const kCauses = 5;
 
 /** @param {number} ms */
-const minute = (ms) => new Date(ms).toLocaleString([], { weekday: "short", hour: "2-digit", minute: "2-digit" });
+const minute = (ms) => new Date(ms).toLocaleString([], { dateStyle: "medium", timeStyle: "short" });
 
 /** @param {Cause} cause @param {(sql: string) => HTMLElement} link */
 function item(cause, link) {
