@@ -9,7 +9,7 @@ import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from databases_harness import create, drop, make_leader
+from databases_harness import Scoped, create, drop, make_leader
 from harness import BINARY, OLD_BINARY, Cluster, mixed, run_tests, wait_for
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "clients/python"))
@@ -37,8 +37,8 @@ def shell(node, command, database="main"):
     return subprocess.run(arguments, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False).stdout
 
 
-def connect(node):
-    url = f"rqlite://{node.http_addr}?transaction_mode=read_committed&foreign_keys=on"
+def connect(node, database="main"):
+    url = f"rqlite://{node.http_addr}/{database}?transaction_mode=read_committed&foreign_keys=on"
     return contextlib.closing(rqlitepp.connect(url))
 
 
@@ -58,6 +58,7 @@ def test_waiting_is_blamed_on_the_end_of_the_chain():
             waiter = clients.submit(other.execute, "DELETE FROM t WHERE id = 9")
             statements = ["UPDATE t SET v = ? WHERE id = ?", "SELECT v FROM t WHERE id = ?"]
             assert cause(node, "write_lock")["statements"] == statements
+            assert "SEARCH t" in cause(node, "write_lock")["plan"]
             assert [one["sql"] for one in node.json("GET", "/activity")["statements"]] == ["DELETE FROM t WHERE id = ?"]
             wait_for(lambda: statements[0] in node.request("GET", "/findings")[1], "the finding", pause=0.1)
             holder.commit()
@@ -82,6 +83,23 @@ def test_waiting_is_blamed_on_the_end_of_the_chain():
         node.kill()
 
 
+def test_findings_hide_the_schema_and_statements_of_a_named_database():
+    with Cluster(1, ["-tx-turn-timeout", "1m"]) as cluster:
+        node = cluster.start().leader()
+        shop = create(node, "shop", "CREATE TABLE secret(v)")
+        shop.execute("CREATE TRIGGER secret2 AFTER DELETE ON secret BEGIN SELECT 1; END")
+        shop.execute("PRAGMA row_locks=ON")
+        with connect(node, "shop") as holder:
+            holder.execute("INSERT INTO secret VALUES(1)")
+            waiter = clients.submit(shop.execute, "DELETE FROM secret")
+            wait_for(lambda: "lock_holder" in node.request("GET", "/findings")[1], "the finding", pause=0.1)
+            text = node.request("GET", "/findings")[1]
+            assert "row_locks_unused" in text and "secret" not in text, text
+            node.wait_log("secret2")
+            holder.commit()
+            waiter.result()
+
+
 def test_the_record_has_no_values_and_outlives_its_leader():
     with Cluster(3) as cluster:
         leader, other, third = cluster.start().nodes
@@ -90,7 +108,8 @@ def test_the_record_has_no_values_and_outlives_its_leader():
         scan(shop)
         shop.execute(*["UPDATE t SET v = 0 WHERE v = -1"] * 200)
         assert "200 calls" in cause(shop, "scan", lambda one: "UPDATE" in one["statements"][0])["summary"]
-        assert "FROM t" not in shell(leader, ".slow")
+        text = shell(leader, ".slow 8d")
+        assert "FROM t" not in text and "only the current database" in text and "after 7 days" in text, text
 
         def stored():
             files = [path.read_bytes() for path in Path(other.dir).glob("databases/*/activity/[0-9]*")]
@@ -104,8 +123,11 @@ def test_the_record_has_no_values_and_outlives_its_leader():
         for node in (other.start(), third.start()):
             node.wait_ready()
         text = wait_for(lambda: "worst" in (text := shell(other, ".slow 10m", "shop")) and text, "the database")
-        for part in ("scanning 20000 rows for 0", "v IN (?, ?)", "plan: SCAN t", "node n1 is missing"):
-            assert part in text, text
+        assert "node n1 is missing" in text, text
+        found = cause(Scoped(other, "shop"), "scan", lambda one: "v IN (?, ?)" in one["statements"][0])
+        assert "scanning 20000 rows for 0" in found["summary"] and found["plan"] == "SCAN t", found
+        # On a busy machine, the setup can cost more than the scan. Only two kinds of causes have no statement.
+        assert re.search(r"when: \d{4}-.*node n1\n   sql:  .*\n   plan: .*SCAN", text), text
         assert "nothing expensive" in shell(other, ".slow 3h to 2h", "shop")
         assert {other.request("GET", "/activity/slow?" + bad)[0] for bad in ("from=x", "to=-1", "from=2&to=1")} == {400}
         drop(other, "shop")
@@ -127,7 +149,8 @@ def test_a_member_of_an_earlier_release_is_named():
         new.execute(*TABLE)
         scan(new)
         text = shell(new, ".slow")
-        assert "Full scan" in text and "node n1 is missing: it runs an earlier release" in text, text
+        cause(new, "scan")
+        assert "node n1 is missing: it runs an earlier release" in text, text
         assert "does not support this command" in shell(old, ".slow")
 
 

@@ -93,6 +93,9 @@ void read_copy(health::Copy& out, const Database& database) {
   out.set_out_of_space(store.log_is_full() || (status.apply_error && status.apply_error->code == Errc::NoSpace &&
                                                status.apply_error->cause != Cause::NoDescriptors));
   out.set_row_lock_obstacle(store.transactions().row_lock_obstacle());
+  // The status permission of the cluster shows the schema of no other database.
+  if (!database.info().is_main() && !out.row_lock_obstacle().empty())
+    out.set_row_lock_obstacle("an object that the leader's log names");
   out.set_queue_waits(database.api().queue().waits_for_space());
   out.set_current(out.error().empty() && database.node().is_current());
   catalog::Nodes voters = voters_in(view.record.members, view.conf);
