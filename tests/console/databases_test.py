@@ -11,11 +11,12 @@ import json
 import os
 import sys
 import tempfile
+import time
 import zipfile
 from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../cluster"))
-from databases_harness import thread_names
+from databases_harness import create, thread_names
 from harness import Cluster, run_tests, wait_for
 
 USERS = [
@@ -147,6 +148,22 @@ def test_a_console_shows_and_samples_only_its_database():
         assert root.ask("POST", "/leader?wait")[0] == 200
         wait_for(lambda: elections(main, "") > before, "the election is an event", pause=0.05)
         assert [node.stop() for node in cluster.nodes] == [0, 0]
+
+
+def test_graphs_have_the_writes_from_before_anybody_watched():
+    """Asking for samples starts the sampling, so each longer wait for them needs a new database."""
+
+    def has_samples_after(seconds):
+        database = create(node, f"after{seconds}", "CREATE TABLE t(a)")
+        end = time.monotonic() + seconds
+        wait_for(lambda: database.execute("INSERT INTO t VALUES(1)") and time.monotonic() > end, "writes", 90, 0.1)
+        last = database.applied()
+        samples = [state["nodes"][0] for state in database.json("GET", "/console/api/history")["states"]]
+        return any(one.get("writes") and one["applied"] < last for one in samples)
+
+    with Cluster(1) as cluster:
+        node = cluster.start().leader()
+        assert any(map(has_samples_after, (4, 30)))
 
 
 def test_a_console_outlives_the_local_copy_and_the_database():

@@ -12,7 +12,7 @@ target_compile_options(fuzz_replay PRIVATE ${RQ_WARNINGS})
 target_link_libraries(fuzz_replay PRIVATE fuzz_targets)
 if(RQ_FUZZ)
   foreach(target http_target http_body hrana_body sql_text peer_frames peer_messages log_segment ledger_files image credentials
-    flags texts hrana_message history_files)
+    flags texts hrana_message history_files period)
     add_executable(fuzz_${target} entry.cc)
     target_compile_definitions(fuzz_${target} PRIVATE RQ_FUZZ_TARGET=${target})
     target_link_options(fuzz_${target} PRIVATE -fsanitize=fuzzer)

@@ -26,6 +26,7 @@ void credentials(std::string_view input);    // -auth files
 void flags(std::string_view input);          // command lines and configuration files
 void texts(std::string_view input);          // SQL and CSV in any encoding, packed or not
 void history_files(std::string_view input);  // points in time; the names and files of a history archive
+void period(std::string_view input);         // the argument of .slow
 
 inline constexpr Target kTargets[] = {
     {"http_target", http_target},
@@ -42,6 +43,7 @@ inline constexpr Target kTargets[] = {
     {"flags", flags},
     {"texts", texts},
     {"history_files", history_files},
+    {"period", period},
 };
 
 }  // namespace rq::fuzz

@@ -5,6 +5,7 @@
 #include "base/go_text.h"
 #include "fuzz/targets.h"
 #include "shell/backfill_rules.h"
+#include "shell/period.h"
 #include "text/decoder.h"
 #include "text/line_ends.h"
 #include "text/unpack.h"
@@ -51,6 +52,15 @@ void texts(std::string_view input) {
   RQ_ASSERT(text.size() == size);
   // The same text as the statement of .backfill, as a view and as a trigger.
   RQ_ASSERT(!shell::plan_backfill("t", text, {{"view", "v", text}, {"trigger", "t", text}}).key.empty());
+}
+
+void period(std::string_view input) {
+  constexpr std::int64_t kNow = 1'772'452'800;
+  const Result<shell::Period> parsed = shell::parse_period(input, kNow);
+  if (!parsed || parsed->to > 2 * kNow) return;  // a later year may have five digits
+  const auto text = [](std::int64_t time) { return shell::local_time_text(time, "%FT%T%z"); };
+  const Result<shell::Period> again = shell::parse_period(text(parsed->from) + " to " + text(parsed->to), kNow);
+  RQ_ASSERT(again && again->from == parsed->from && again->to == parsed->to);
 }
 
 }  // namespace rq::fuzz
