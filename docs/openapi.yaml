@@ -744,6 +744,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {description: A node runs Release 5. Use PUT and then create a token.}
         "409": {$ref: "#/components/responses/UsersConflict"}
         "503": {$ref: "#/components/responses/Unavailable"}
     put:
