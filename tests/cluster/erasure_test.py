@@ -1,6 +1,7 @@
 """After `.erase` (docs/reference/erasure.md), no byte of any node's files or of a new backup has a deleted value."""
 
 import shutil
+import struct
 from pathlib import Path
 
 from cdc_test import Hook
@@ -75,6 +76,44 @@ def test_no_file_has_the_data_and_a_node_that_is_down_is_reported() -> None:
             assert "kept" in backup and NAME not in backup
         assert node.rows("SELECT unkeyed.rowid, outside.rowid FROM unkeyed, outside('kept')") == [[2, 2]]
         assert_equal_databases(cluster)
+
+
+def test_spatial_indexes_lose_deleted_entries_and_keep_the_others() -> None:
+    tables = {
+        "one's": ("rtree(id, a, b, +note)", "id, a, b, note", "i, i, i, 'x'"),
+        "three": ("RTREE_I32(id, a, b, c, d, e, f)", "id, a, b, c, d, e, f", "i, i, i, 1, 2, 3, 4"),
+        "shapes": ("geopoly(note)", "rowid, _shape", "i, geopoly_regular(i, 0, 1, 4)"),
+    }
+    deleted = 7654321  # both an ID and the largest coordinate, so that it bounds an inner node
+    numbers = f"WITH n(i) AS (SELECT {deleted - 200} UNION ALL SELECT i + 1 FROM n WHERE i < {deleted})"
+    with SecureCluster(1, ["-watch"], history=False) as cluster:
+        node = cluster.start().any()
+        for name, (module, columns, values) in tables.items():
+            write(node, "", f"CREATE VIRTUAL TABLE [{name}] USING {module}")
+            write(node, "", f"{numbers} INSERT INTO [{name}]({columns}) SELECT {values} FROM n")
+            write(node, "", f"DELETE FROM [{name}] WHERE rowid > {deleted - 3}")
+        queries = [f"SELECT rowid, * FROM [{name}]" for name in tables]
+        before = [node.rows(sql) for sql in queries]
+        assert "WARNING" not in cluster.shell("-e", ".erase", "-e", ".backup new.sqlite")
+        backup = Path(cluster.base, "new.sqlite").read_bytes()
+        for form in (">q", ">i", ">f"):
+            assert struct.pack(form, deleted - 3) in backup and struct.pack(form, deleted) not in backup, form
+        assert [node.rows(sql) for sql in queries] == before and node.rows("PRAGMA integrity_check") == [["ok"]]
+
+
+def test_a_full_text_index_that_has_missed_a_deletion_is_reported() -> None:
+    with SecureCluster(1, history=False) as cluster:
+        node = cluster.start().any()
+        write(node, "", "CREATE TABLE t(v)", "CREATE VIRTUAL TABLE bare USING fts5(v, content=t, columnsize=0)")
+        for module in ("fts4", "fts5"):
+            rebuild = f"INSERT INTO {module}({module}) VALUES('rebuild')"
+            write(node, "", f"CREATE VIRTUAL TABLE {module} USING /* words */ {module}(v, content='t')")
+            write(node, "", f"INSERT INTO t VALUES('{NAME}')", rebuild, "DELETE FROM t")
+            assert f"table {module}: its index has rows" in cluster.shell("-e", ".erase", status=1)
+            write(node, "", rebuild)
+        assert "WARNING: the table bare keeps" in cluster.shell("-e", ".erase")
+        node.kill()
+        assert not files_with_name(node)
 
 
 def test_changes_stay_until_cdc_has_delivered_them() -> None:

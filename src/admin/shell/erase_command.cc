@@ -3,6 +3,7 @@
 
 #include "base/json_writer.h"
 #include "base/strings.h"
+#include "shell/erase_rules.h"
 #include "shell/session.h"
 #include "web/url_text.h"
 
@@ -12,15 +13,10 @@ namespace {
 constexpr auto kErasePause = std::chrono::milliseconds(250);
 constexpr int kEraseRounds = 240;
 
-// A full-text index keeps the words of deleted rows. Without content of its own, a rebuild could change its rows.
-constexpr std::string_view kFullTextCleanups = R"sql(SELECT format('INSERT INTO "%w"("%w") VALUES(%Q)', name, name,
-  iif(sql REGEXP '(?i)\bcontent\s*=', 'optimize', 'rebuild'))
-  FROM sqlite_schema WHERE sql REGEXP '(?is)^CREATE VIRTUAL .*\bUSING\W+fts[345]\b')sql";
-
 Result<Json> successful_body(const Result<web::Response>& response) {
   RQ_CHECK(response);
   if (response->status == 401)
-    return fail(Errc::Unauthorized, "unauthorized: .erase needs query, execute, snapshot and status");
+    return fail(Errc::Unauthorized, "unauthorized: .erase needs query, execute, snapshot and status for this database");
   if (response->status != 200)
     return fail(Errc::Unreachable,
                 "status " + std::to_string(response->status) + " " + std::string(trimmed(response->body)));
@@ -40,14 +36,42 @@ Result<std::string> write_entry(Client& client, const std::vector<std::string>& 
   return body["raft_index"].text();
 }
 
+Result<std::vector<Json>> query_rows(Client& client, std::string_view sql) {
+  const web::Request request{.target = "db/query?timeout=24h&q=" + web::url_escaped(sql)};
+  RQ_TRY(Json body, successful_body(client.send(request, Client::Patience::Endless)));
+  std::vector<Json> results = body.take("results");
+  if (results.size() != 1) return fail(Errc::Unreachable, "the response has no result");
+  return results.front().take("values");
+}
+
+Result<> erase_table(Client& client, const TableErasure& table) {
+  if (!table.cleanup.empty()) RQ_CHECK(write_entry(client, {table.cleanup}));
+  if (table.orphans.empty()) return {};
+  RQ_TRY(const std::vector<Json> orphans, query_rows(client, table.orphans));
+  if (orphans.empty()) return {};
+  return fail(Errc::Sql,
+              "its index has rows that were deleted only from its content table; "
+              "run INSERT INTO name(name) VALUES('rebuild'), and then .erase again");
+}
+
+// Returns warnings.
+Result<std::vector<std::string>> erase_virtual_tables(Client& client) {
+  RQ_TRY(const std::vector<Json> rows,
+         query_rows(client, "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND rootpage = 0"));
+  std::vector<std::string> warnings;
+  for (const Json& row : rows) {
+    if (row.elements().size() != 2) return fail(Errc::Unreachable, "the response has a malformed row");
+    const std::string& name = row.elements()[0].text();
+    const TableErasure table = plan_erasure(name, row.elements()[1].text());
+    if (const Result<> erased = erase_table(client, table); !erased)
+      return fail(erased.error().code, "table " + name + ": " + erased.error().text());
+    if (!table.warning.empty()) warnings.push_back("the table " + name + " " + table.warning);
+  }
+  return warnings;
+}
+
 // Returns an index from which the database has no deleted data.
-Result<std::string> erase_database(Client& client) {
-  RQ_TRY(const Json cleanups,
-         successful_body(client.send({.target = "db/query?q=" + web::url_escaped(kFullTextCleanups)})));
-  RQ_CHECK(successful_body(client.send({.method = "POST", .target = "db/erase/responses"})));
-  for (const Json& result : cleanups["results"].elements())
-    for (const Json& row : result["values"].elements())
-      for (const Json& sql : row.elements()) RQ_CHECK(write_entry(client, {sql.text()}));
+Result<std::string> vacuum_database(Client& client) {
   RQ_CHECK(write_entry(client, {"SELECT 1", "VACUUM"}));  // alone, VACUUM could change rowids
   return write_entry(client);
 }
@@ -69,7 +93,7 @@ using ErasedNodes = std::map<std::string, Result<>>;
 
 // A leader that has finished is still asked in each round, because that makes it record what the others wait for.
 Result<ErasedNodes> erase_everywhere(Client& client) {
-  RQ_TRY(const std::string index, erase_database(client));
+  RQ_TRY(const std::string index, vacuum_database(client));
   RQ_TRY(const Json members, successful_body(client.send({.target = "nodes?ver=2&nonvoters&timeout=5s"})));
   ErasedNodes nodes;
   for (int round = 1;; ++round) {
@@ -90,8 +114,14 @@ Result<ErasedNodes> erase_everywhere(Client& client) {
 void Session::run_erase(const std::string& argument) {
   if (!trimmed(argument).empty()) return error(".erase takes no argument; delete the rows first, and then run .erase");
   if (refused_in_transaction(".erase")) return;
+  const auto report = [this](const Error& why) { error("the erasure is incomplete: " + why.text()); };
+  const Result<Json> responses = successful_body(client_.send({.method = "POST", .target = "db/erase/responses"}));
+  if (!responses) return report(responses.error());
+  const Result<std::vector<std::string>> warnings = erase_virtual_tables(client_);
+  if (!warnings) return report(warnings.error());
+  for (const std::string& warning : *warnings) warn(warning);
   const Result<ErasedNodes> nodes = erase_everywhere(client_);
-  if (!nodes) return error("the erasure is incomplete: " + nodes.error().text());
+  if (!nodes) return report(nodes.error());
   bool complete = !nodes->empty();
   for (const auto& [id, erased] : *nodes) {
     print(id + (erased ? ": erased" : ": NOT ERASED: " + erased.error().text()) + "\n");

@@ -1,0 +1,74 @@
+#include "shell/erase_rules.h"
+
+#include <algorithm>
+#include <array>
+
+#include "base/hex.h"
+#include "base/strings.h"
+#include "shell/importer.h"
+#include "sql/tokens.h"
+
+namespace rq::shell {
+namespace {
+
+constexpr std::array<std::string_view, 5> kModulesWithoutData = {"dbstat", "fts3tokenize", "fts4aux", "fts5vocab",
+                                                                 "sqlite_dbpage"};
+
+std::string column_count(std::string_view table) {
+  std::string literal;
+  for (const char c : table) literal.append(c == '\'' ? 2 : 1, c);
+  return "(SELECT count(*) FROM pragma_table_info('" + literal + "'))";
+}
+
+// A node has a header of 4 bytes, of which the last is the number of its cells (at most 51). A cell has a rowid of 8
+// bytes and 4 bytes for each coordinate. SQLite does not clear the space after the last cell, so this statement does.
+std::string rtree_cleanup(const std::string& name, const std::string& coordinates) {
+  std::string counts;  // instr() converts a byte to a number
+  for (int count = 1; count <= 255; ++count) counts += static_cast<char>(count);
+  const std::string cells = "instr(x'" + hex_of(counts) + "', substr(data, 4, 1))";
+  const std::string used = "(4 + " + cells + " * (8 + 4 * (" + coordinates + ")))";
+  const std::string cleared = "unhex(hex(substr(data, 1, " + used + ")) || hex(zeroblob(length(data) - " + used + ")))";
+  return "UPDATE " + quoted_name(name + "_node") + " SET data = " + cleared + " WHERE data != " + cleared;
+}
+
+// Without content of its own, a rebuild could add rows that the application has left out of the index.
+TableErasure full_text_erasure(const std::string& name, sql::TokenCursor arguments) {
+  std::optional<std::string> content;
+  bool has_sizes = true;
+  while (arguments.take("(") || arguments.take(",")) {
+    sql::TokenCursor argument(arguments.take_element());
+    const std::string option = lower_case(argument.take_name().value_or(""));
+    if (!argument.take("=")) continue;
+    const std::string value = argument.take_name().value_or("");
+    if (std::string_view("content").starts_with(option))  // FTS5 accepts any prefix
+      content = value;
+    else if (option == "matchinfo" || (std::string_view("columnsize").starts_with(option) && value == "0"))
+      has_sizes = false;
+  }
+  const std::string table = quoted_name(name), command = "INSERT INTO " + table + "(" + table + ") VALUES";
+  if (!content) return {.cleanup = command + "('rebuild')"};
+  TableErasure erasure{.cleanup = command + "('optimize')",
+                       .warning = "keeps the words of old values unless you or a trigger have deleted them from it"};
+  if (has_sizes && !content->empty())
+    erasure.orphans = "SELECT 1 FROM " + quoted_name(name + "_docsize") + " WHERE rowid NOT IN (SELECT _rowid_ FROM " +
+                      table + ") LIMIT 1";
+  return erasure;
+}
+
+}  // namespace
+
+TableErasure plan_erasure(const std::string& name, std::string_view declaration) {
+  sql::TokenCursor tokens(declaration);
+  while (!tokens.at_end() && !tokens.take("using")) tokens.advance();
+  const std::string module = lower_case(tokens.take_name().value_or(""));
+  if (module == "fts3") return full_text_erasure(name, sql::TokenCursor(""));  // it has no such options
+  if (module == "fts4" || module == "fts5") return full_text_erasure(name, tokens);
+  if (module == "geopoly") return {.cleanup = rtree_cleanup(name, "4")};
+  // Both tables have the ID and the auxiliary columns, and the second also has the number of the node.
+  if (module == "rtree" || module == "rtree_i32")
+    return {.cleanup = rtree_cleanup(name, column_count(name) + " + 1 - " + column_count(name + "_rowid"))};
+  if (std::ranges::count(kModulesWithoutData, module) != 0) return {};
+  return {.warning = "belongs to an extension, which may keep deleted data; if so, replace the table with a copy"};
+}
+
+}  // namespace rq::shell
