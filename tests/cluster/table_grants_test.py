@@ -137,6 +137,10 @@ def test_grants_follow_names_and_open_no_other_route():
 def test_a_grant_works_with_execute_and_in_a_pipe_or_the_shell_warns():
     with SecureCluster(history=False) as cluster:
         nodes = analysts(cluster)
+        # As in SQLAlchemy's reflection. The first use of an R-Tree compiles writes, but runs none.
+        text = nodes[0].request("POST", "/d/shop/db/session", ["BEGIN", "PRAGMA table_xinfo(boxes)"])[1]
+        assert "card" in text and "error" not in text, text
+        nodes[0].json("POST", "/d/shop/db/session?close&session=" + json.loads(text)["session"], ["ROLLBACK"])
         login = ["--profile", "cluster/admin.toml", "-D", "shop", "-u", ":".join(nodes[0].user)]
         assert "tea" in cluster.run(SHELL, *login, stdin="SELECT * FROM notes;\n")
         for table, why in (("open_view", "base tables"), ("words", "no effect"), ("posts", "external content")):

@@ -165,9 +165,11 @@ TableUse find(Connection& connection, std::string_view sql, TableUses::Place pla
       return TableUse::everything();
     use.used.add(names.resolve(listener.heard().used));
     use.used.add(names.resolve(opened_by(*statement)));
-    use.written.add(names.resolve(listener.heard().written));
+    // The first use of a virtual table on a connection also compiles the writes of its module.
+    const TableSet written = statement->empty() || statement->read_only() ? TableSet() : listener.heard().written;
+    use.written.add(names.resolve(written));
     if (use.written.empty()) {  // a view whose trigger changes no table
-      use.written.add(listener.heard().written);
+      use.written.add(written);
       use.used.add(use.written);
     }
     if (!statement->empty() && rq_returns_new_key(statement->handle()) != 0) use.returns_new_key = true;
