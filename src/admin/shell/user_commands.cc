@@ -238,7 +238,8 @@ void Session::show_token(const Json& token, const std::string& user, const std::
   report_access_change(token, "token:   " + token["id"].text() + "\nsecret:  " + url.secret +
                                   "\nexpires: " + (token.has("expires") ? token["expires"].text() : "never") +
                                   "\nurl:     " + url.text() +
-                                  "\nThe secret is this user's password. Save it now: it cannot be shown again.");
+                                  "\nThe secret is this user's password. Save it now: it cannot be shown again."
+                                  "\nFor an application, add the settings of docs/application.md to the URL.");
 }
 
 std::vector<std::string> Session::voter_addresses() {

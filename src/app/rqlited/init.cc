@@ -166,6 +166,7 @@ Result<std::string> Init::create() {
            " sudo -u rqlite rqlited doctor -config /etc/rqlite/rqlited.toml\n";
   steps += "Open the shell as the administrator:\n  rqlite --profile " + path("admin.toml") + "\n";
   steps += "Give the application " + path("ca.pem") + " and this URL:\n" + url(change, "app");
+  steps += "Add the settings that docs/application.md recommends for its framework to that URL.\n";
   steps += "Add " + path("prometheus.yml") + " to Prometheus, with alerts.yml, ca.pem and passwords/prometheus.\n";
   if (flags_.history.empty()) steps += "There are no backups yet: add -history FILE, or see backup.md in the manual.\n";
   if (hosts.size() < 3) steps += "With fewer than three nodes, there is no automatic failover.\n";
