@@ -491,15 +491,15 @@ void Api::audit_refusal(const Credentials& user, std::string_view path) const {
   audit(log::Audited::Rejection, "rejected the credentials at " + json_string(path), user);
 }
 
-// Returns a header by which the shell knows to use a session, if the user has table grants. The path is that of the
+// Returns a header if the route needs `query` and the user has table grants instead. The audited path is that of the
 // route, because the request's own may contain a secret.
 std::string Api::note_refusal(const Exchange& exchange) const {
   if (options_.authority == nullptr || exchange.stats == nullptr) return {};
   const std::string& path = exchange.stats->endpoint;
   const Credentials user = claimed_credentials(exchange.request);
-  if (const Entry* const entry = find(path); entry == nullptr || !entry->route.traits.logs_in)
-    audit_refusal(user, path);
-  if (path != "/db/request") return {};
+  const Entry* const entry = find(path);
+  if (entry == nullptr || !entry->route.traits.logs_in) audit_refusal(user, path);
+  if (entry == nullptr || std::ranges::count(entry->route.permissions, "query") == 0) return {};
   const auth::Caller caller = caller_of(*options_.authority, user);
   return caller.may(auth::kRead) && !caller.may("query") ? "X-Rqlite-Cause: table-grants\r\n" : "";
 }
