@@ -144,9 +144,11 @@ bool Node::has_row_locks() const {
   return store != nullptr && store->has_row_locks();
 }
 
+// A session calls this only for a user who lacks `query`, so without grants the secret need not be hashed again.
 bool Node::may_read(const session::Credentials& user) {
   auth::Authority* const users = door_.authority();
-  return users == nullptr || admitted_caller(*users, user.username, user.password).may(auth::kRead);
+  if (users == nullptr) return true;
+  return users->has_had_table_grants() && admitted_caller(*users, user.username, user.password).may(auth::kRead);
 }
 
 bool Node::supports_packed_parameters() const {
