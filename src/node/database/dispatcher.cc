@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/assert.h"
+#include "base/audit_log.h"
 #include "cluster/peer_call.h"
 #include "command/counters.h"
 #include "command/unit.h"
@@ -12,6 +13,7 @@
 #include "database/sql_permission.h"
 #include "database/sql_response.h"
 #include "session/resend.h"
+#include "sql/statement_facts.h"
 #include "transaction/transactions.h"
 
 namespace rq::database {
@@ -185,6 +187,12 @@ void Dispatcher::run(const Call& call) {
   const session::Credentials& user = call->routing.credentials;
   apply_credentials(call->request, context_.door.authority(), user.username, user.password);
   if (call->request.has_readable()) call->request.mutable_readable()->set_address(user.address);
+  // The leader knows only the author, which has no address because it is stored in the log and the archive.
+  if (call->request.has_author() && (sql::examine(call->request) & sql::kSchema) != 0) {
+    const log::InScope scope(log_scope_);
+    const pb::Author& author = call->request.author();
+    log::audit(log::Audited::Change, "sent a schema change", {author.user(), author.token_id(), user.address});
+  }
   start(call);
 }
 

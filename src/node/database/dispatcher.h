@@ -10,6 +10,7 @@
 #include <string>
 
 #include "base/clock.h"
+#include "base/log_scope.h"
 #include "base/metrics.h"
 #include "database/follower_reads.h"
 #include "database/lost_responses.h"
@@ -67,6 +68,7 @@ class Dispatcher {
   void roll_back_at_leader(const session::SqlCall& call);
 
   const Context context_;
+  const log::Scope log_scope_ = log::Scope::current();
   LostResponses lost_responses_;
   FollowerReads follower_reads_;
   SystemRng rng_;
