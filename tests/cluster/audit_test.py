@@ -3,8 +3,9 @@
 import base64
 import http.client
 from collections.abc import Callable
+from pathlib import Path
 
-from access_test import add_user
+from access_test import add_user, change
 from harness import run_tests
 from secure_cluster import Machine, SecureCluster
 from web_socket import Hrana
@@ -43,6 +44,11 @@ def test_logins_denials_and_downloads_have_the_address_and_no_secret() -> None:
                 assert audit_lines(cluster, f'{action}, user="ana" token={token["id"]} address={address}'), action
             for rest in ('"/console/api/login", user="ana"', '"/status", user=""'):
                 assert audit_lines(cluster, f"rejected the credentials at {rest} token= address={address}"), rest
+            remote_admin = from_address(node, address, *admin.user)
+            remote_admin("POST", "/d/shop/db/session", [f"CREATE TABLE t{number}(v)"])
+            remote_admin("PATCH", "/access/users/ana", {"grant": [f"read@shop:t{number}"]})
+            for action in ("database=shop sent a schema change", 'for user "ana"'):
+                assert len(audit_lines(cluster, f'{action}, user="admin" token= address={address}')) == 1, action
         with Hrana("127.0.0.1", admin.http, tls=admin.context()) as socket:
             socket.hello(base64.b64encode(b"ana:wrong").decode())
         assert audit_lines(cluster, 'rejected the credentials at "/", user="ana" token= address=127.0.0.1')
@@ -57,6 +63,19 @@ def test_a_schema_change_in_a_large_transaction_is_recorded() -> None:
             node.wait_log("requested a schema change")
         node.stop()
         assert len(audit_lines(cluster, "requested a schema change")) == 1
+
+
+def test_the_last_use_of_a_token_survives_a_restart_of_all_nodes() -> None:
+    with SecureCluster(1, history=False) as cluster:
+        node = cluster.start().any()
+        node.login("web", add_user(node, "web", "query")["secret"]).rows("SELECT 1")
+        users = change(node, "GET", "")["users"]
+        node.restart()
+        assert "last_used" in str(users) and change(node, "GET", "")["users"] == users
+        node.stop()
+        Path(node.dir, "token-uses").write_bytes(b"\xff")
+        node.start().wait_ready()
+        node.wait_log("token-uses is corrupt")
 
 
 if __name__ == "__main__":

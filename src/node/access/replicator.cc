@@ -6,8 +6,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "access/token_uses.h"
 #include "base/assert.h"
-#include "base/log.h"
+#include "base/audit_log.h"
 
 namespace rq::access {
 namespace {
@@ -35,18 +36,6 @@ Response with_version(std::uint64_t version) {
   Response response;
   response.set_version(version);
   return response;
-}
-
-void report_uses(const auth::ReplicatedUsers& users, pb::access::TokenUses& out) {
-  for (const auto& [id, time] : users.uses()) {
-    pb::access::TokenUses::Use& use = *out.add_last();
-    use.set_token_id(id);
-    use.set_unix_ms(time);
-  }
-}
-
-void learn_uses(auth::ReplicatedUsers& users, const pb::access::TokenUses& uses) {
-  for (const auto& use : uses.last()) users.note_use(use.token_id(), use.unix_ms());
 }
 
 }  // namespace
@@ -141,15 +130,16 @@ void Replicator::receive(const Call& call, const Reply& reply) {
   if (users_ == nullptr) return reply(fail_without_effect(Errc::Unsupported, "the node runs without -auth"));
   if (call.kind() != Call::CHANGE) return reply(response);
   if (!group_.upgraded()) return reply(fail_without_effect(Errc::Unsupported, kNotUpgraded));
-  group_.authorize(call.user(), [this, change = call.change(), reply](const Result<std::string>& administrator) {
+  group_.authorize(call.user(), [this, call, reply](const Result<pb::Author>& administrator) {
     // This comes first, because the earlier attempt may have revoked its own caller.
-    if (const auto current = users_->current(); has_applied(*current.access, change))
+    if (const auto current = users_->current(); has_applied(*current.access, call.change()))
       return reply(with_version(current.number));
-    administrator ? commit(change, *administrator, reply) : reply(fail(administrator.error()));
+    administrator ? commit(call, *administrator, reply) : reply(fail(administrator.error()));
   });
 }
 
-void Replicator::commit(const Change& change, const std::string& administrator, const Reply& reply) {
+void Replicator::commit(const Call& call, const pb::Author& administrator, const Reply& reply) {
+  const Change& change = call.change();
   if (committing_) return reply(fail_without_effect(Errc::Busy));
   const auth::ReplicatedUsers::Version current = users_->current();
   const std::shared_ptr<const auth::CredentialStore> file = group_.file();
@@ -161,10 +151,11 @@ void Replicator::commit(const Change& change, const std::string& administrator, 
                        file->with(*current.access, now_ms).find(change.name()) == nullptr);
   committing_ = true;
   group_.commit({response.version(), std::make_shared<const std::string>(encode(*next))},
-                [this, reply, response, line = describe(change) + ", " + administrator](const Result<>& committed) {
+                [this, reply, response, call, administrator](const Result<>& committed) {
                   committing_ = false;
                   if (!committed) return reply(fail(committed.error()));
-                  log::info("audit", line);
+                  log::audit(log::Audited::Change, describe(call.change()),
+                             {administrator.user(), administrator.token_id(), call.user().address()});
                   reply(response);
                 });
 }

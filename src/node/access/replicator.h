@@ -44,7 +44,7 @@ class Group {
   virtual void send(const NodeId& node, Call call, std::chrono::nanoseconds timeout, Reply done) = 0;  // also to itself
 
   // Only with -auth. The result names the administrator for the log. Errc::Unauthorized; Busy.
-  virtual void authorize(const pb::Credentials& user, std::function<void(Result<std::string>)> done) = 0;
+  virtual void authorize(const pb::Credentials& user, std::function<void(Result<pb::Author>)> done) = 0;
   [[nodiscard]] virtual std::shared_ptr<const auth::CredentialStore> file() const = 0;
 };
 
@@ -83,7 +83,7 @@ class Replicator {
   void probe(const std::set<NodeId>& nodes, const Call& call, std::function<void(const Versions&)> done);
   void submit(const Request& request);
   void await_members(const Outcome& outcome, SteadyTime deadline, const Done& done);
-  void commit(const Change& change, const std::string& administrator, const Reply& reply);
+  void commit(const Call& call, const pb::Author& administrator, const Reply& reply);
   void fetch();
   [[nodiscard]] auth::Freshness freshness(SteadyTime now) const;
   void retry(std::function<void()> work);

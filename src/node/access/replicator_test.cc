@@ -37,7 +37,7 @@ struct Member final : Group {
   [[nodiscard]] Stored stored() const override { return disk; }
   void commit(Stored next, std::function<void(Result<>)> done) override;
   void send(const NodeId& node, Call call, std::chrono::nanoseconds timeout, Reply done) override;
-  void authorize(const pb::Credentials& /*user*/, std::function<void(Result<std::string>)> done) override { done(""); }
+  void authorize(const pb::Credentials& /*user*/, std::function<void(Result<pb::Author>)> done) override { done({}); }
   [[nodiscard]] std::shared_ptr<const auth::CredentialStore> file() const override {
     return std::make_shared<auth::CredentialStore>(
         *auth::CredentialStore::parse(R"([{"username":"app","password":"a"}])"));

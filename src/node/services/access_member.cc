@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/json_writer.h"
 #include "cluster/peer_call.h"
 #include "executor/settings.h"
 
@@ -79,12 +78,15 @@ void AccessMember::send(const access::NodeId& node, access::Call call, std::chro
                          node_.clock().now() + timeout, parse);
 }
 
-void AccessMember::authorize(const pb::Credentials& user, std::function<void(Result<std::string>)> done) {
+void AccessMember::authorize(const pb::Credentials& user, std::function<void(Result<pb::Author>)> done) {
   const auto identified = [this, done = std::move(done)](const Result<auth::Caller>& caller) {
     if (!caller) return done(fail(caller.error()));
     if (!caller->knows_the_same_users(users_->anybody())) return done(fail_without_effect(Errc::Busy));
     if (!caller->may("all")) return done(fail_without_effect(Errc::Unauthorized));
-    done("user=" + json_string(caller->name()) + " token=" + caller->token_id());
+    pb::Author administrator;
+    administrator.set_user(std::string(caller->name()));
+    administrator.set_token_id(caller->token_id());
+    done(administrator);
   };
   users_->identify(user.username(), user.password(), on_loop<Result<auth::Caller>>(identified));
 }

@@ -31,7 +31,7 @@ class AccessMember final : private access::Group {
   void commit(Stored next, std::function<void(Result<>)> done) override;
   void send(const access::NodeId& node, access::Call call, std::chrono::nanoseconds timeout,
             access::Reply done) override;
-  void authorize(const pb::Credentials& user, std::function<void(Result<std::string>)> done) override;
+  void authorize(const pb::Credentials& user, std::function<void(Result<pb::Author>)> done) override;
   [[nodiscard]] std::shared_ptr<const auth::CredentialStore> file() const override { return users_->file(); }
 
   // The same callback, but it runs on the loop.

@@ -8,6 +8,7 @@
 #include "services/access_member.h"
 #include "services/services.h"
 #include "services/status_for.h"
+#include "services/token_use_file.h"
 
 namespace rq::services {
 namespace {
@@ -29,7 +30,8 @@ class AccessRoutes final : public Part {
     flags.duration("access-max-age", max_age_,
                    "Refuse requests if the leader has not confirmed this node's users for so long. 0 means no limit");
   }
-  Result<> prepare(io::Disk& /*disk*/) override {
+  Result<> prepare(io::Disk& disk) override {
+    disk_ = &disk;
     if (max_age_.count() == 0 || max_age_ >= std::chrono::seconds(2)) return {};
     return fail(Errc::BadRequest, "-access-max-age must be 0 or at least 2s, because users are confirmed every second");
   }
@@ -38,16 +40,26 @@ class AccessRoutes final : public Part {
     node_ = &around.node;
     member_ = std::make_unique<AccessMember>(access::Replicator::Options{around.options.join_as, max_age_},
                                              around.node);
+    if (auth::Authority* const users = api_->authority())
+      uses_ = std::make_unique<TokenUseFile>(users->replicated(), *disk_, around.options.data_dir);
     const auto handler = [this](http::Call& call) { handle(call); };
     api_->add({"/access", http::Match::Exact, {"GET"}, {"all"}, handler});
     api_->add({"/access/", http::Match::Prefix, {"GET", "PUT", "PATCH", "DELETE", "POST"}, {"all"}, handler});
   }
   Result<> before_cluster(store::Store& store) override {
     member_->set_new(store.stored_record().cluster_id == 0);
+    if (!uses_) return {};
+    // The replica reports the stored users only when it starts.
+    if (const replica::Attachment& stored = store.stored_record().access; stored.version != 0)
+      api_->authority()->replicated().follow(stored.version, *stored.value);
+    uses_->open();
     return {};
   }
   void stop() override {
     if (member_) member_->stop();
+  }
+  void finish() override {
+    if (uses_) uses_->close();
   }
 
  private:
@@ -99,6 +111,7 @@ class AccessRoutes final : public Part {
     }
     pb::Credentials user;
     cluster::fill(user, call.credentials);
+    user.set_address(call.credentials.address);
     const auto done = [this, call, change, secret](const Result<access::Replicator::Outcome>& outcome) {
       if (!outcome) return refuse(call, outcome.error());
       respond(call, outcome->committed.created() || !secret.empty() ? 201 : 200,
@@ -116,9 +129,11 @@ class AccessRoutes final : public Part {
   }
 
   config::Duration max_age_{};
+  io::Disk* disk_ = nullptr;
   http::Api* api_ = nullptr;
   database::Node* node_ = nullptr;
   std::unique_ptr<AccessMember> member_;
+  std::unique_ptr<TokenUseFile> uses_;  // null without -auth
 };
 
 }  // namespace
