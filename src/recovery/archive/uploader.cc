@@ -149,8 +149,8 @@ Result<std::chrono::nanoseconds> Uploader::back_up(Database& database, const Dat
     RQ_TRY(const bool stored, is_still_stored(*saved_));
     if (stored) {
       if (const Result<Survey> found = survey(state)) note_conflict(database, *found);
-      counters_.skipped.add();
       succeeded(clock_.wall());
+      counters_.skipped.add();
       return config_.interval;
     }
     log::warn(kLog, config_.target.shown(saved_->file.name) + " was removed or changed, uploading again");
@@ -166,9 +166,9 @@ Result<std::chrono::nanoseconds> Uploader::back_up(Database& database, const Dat
     const bool current = holds(own.metadata, state);
     const std::chrono::nanoseconds rest = rest_of_interval(own, config_.interval, clock_.wall());
     if (current || rest.count() > 0) {
-      if (current) counters_.skipped_id.add();
       saved_ = {.file = own, .labels = own.metadata};
       succeeded(current ? clock_.wall() : *time_of(own));
+      if (current) counters_.skipped_id.add();
       return current ? config_.interval : rest;
     }
   }
@@ -183,7 +183,6 @@ Result<std::chrono::nanoseconds> Uploader::back_up(Database& database, const Dat
                             " but does not return it yet; it will be checked again";
     return failed(why, why);
   }
-  succeeded(clock_.wall());
   if (const Result<> removed = retention_.run(state, saved_->file.name, clock_.wall()); !removed)
     log::warn(kLog, "old backups were not removed from " + config_.target.shown(config_.target.name) + ": " +
                         removed.error().text());
@@ -319,9 +318,13 @@ Result<> Uploader::check_unchanged(const std::string& name, const std::optional<
 
 void Uploader::succeeded(WallTime time) {
   if (!confirm_storage()) return;  // look() reports that
+  const std::lock_guard lock(mutex_);
+  record_success(time);
+}
+
+void Uploader::record_success(WallTime time) {
   retry_.reset();
   counters_.last_success.set(std::chrono::duration_cast<std::chrono::seconds>(time.time_since_epoch()).count());
-  const std::lock_guard lock(mutex_);
   status_.last_success = time;
   status_.error.clear();
 }
@@ -360,19 +363,20 @@ Result<> Uploader::upload(Database& database, const Database::State& state, cons
   const std::chrono::nanoseconds took = clock_.now() - begun;
   if (!confirm_storage()) return {};  // look() reports that
   const auto bytes = static_cast<std::int64_t>(sent.load());
-  counters_.ok.add();
+  // Whoever sees the upload in a counter or in the log must also see its status, and no error of an earlier one.
+  const std::lock_guard lock(mutex_);
+  const bool is_diverted = !config_.timestamp && name != config_.target.name;
+  if (!is_diverted && saved_->seen != Saved::Seen::No) record_success(done);
+  status_.last_upload = done;
+  status_.last_duration = took;
+  status_.last_index = state.index;
+  status_.last_bytes = sent.load();
+  status_.last_name = name;
   counters_.total_bytes.add(bytes);
   counters_.last_bytes.set(bytes);
+  counters_.ok.add();
   log::info(kLog, "completed auto upload of " + friendly_size(sent.load()) + " to " + config_.target.shown(name) +
                       " in " + go_duration_text(took));
-  {
-    const std::lock_guard lock(mutex_);
-    status_.last_upload = done;
-    status_.last_duration = took;
-    status_.last_index = state.index;
-    status_.last_bytes = sent.load();
-    status_.last_name = name;
-  }
   return {};
 }
 

@@ -99,6 +99,7 @@ class Uploader {
   Result<Saved> confirm(const StoredFile& sent);
   Result<> confirm_storage() const;
   void succeeded(WallTime time);
+  void record_success(WallTime time);  // with mutex_ held
   std::chrono::nanoseconds failed(const std::string& why, const std::string& log_line);
 
   const BackupConfig config_;

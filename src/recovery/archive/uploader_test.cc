@@ -18,7 +18,8 @@ using namespace std::chrono_literals;
 
 struct TestClock final : Clock {
   SteadyTime now() const override { return steady; }
-  WallTime wall() const override { return time; }
+  WallTime wall() const override { return on_read(), time; }
+  std::function<void()> on_read = [] {};
   SteadyTime steady{};
   WallTime time = std::chrono::sys_days(std::chrono::year(2026) / 2 / 28) + 23h + 59min + 59s;
 };
@@ -135,6 +136,16 @@ TEST_F(UploaderTest, AsksThePlaceAgainWhenAnotherHasLed) {
   uploader_->look(database_);
   EXPECT_EQ(content("db"), "state 7");
   EXPECT_EQ(count("num_uploads_ok"), 2);
+}
+
+// Each reading of the clock stands for a moment at which another thread requests the status.
+TEST_F(UploaderTest, ACountedUploadIsNeverShownWithAnEarlierError) {
+  database_.failure = "the disk is gone";
+  uploader_->look(database_);
+  database_.failure.clear();
+  clock_.on_read = [this] { EXPECT_EQ(count("num_uploads_ok") == 1, uploader_->status().error.empty()); };
+  uploader_->look(database_);
+  EXPECT_EQ(count("num_uploads_ok"), 1);
 }
 
 TEST_F(UploaderTest, TellsOfAFailureUntilItIsOver) {
