@@ -233,6 +233,7 @@ def test_a_value_that_does_not_fit_in_memory_is_not_truncated():
 
 def test_a_write_that_depends_on_the_previous_one_has_no_trial_run():
     views = {'"last_insert_rowid"()': "1", "(SELECT * FROM latest)": "last_insert_rowid()"}
+    views |= {f"last_insert_rowid({nothing})": "1" for nothing in ("*", "ALL", "distinct", "ORDER BY v")}
     with Database(1) as db:
         for row, view in views.items():
             with db.case(f"{SCHEMA}; CREATE VIEW latest AS SELECT {view}"):

@@ -14,15 +14,22 @@
 
 namespace rq::executor {
 
-// A table can have one of these names too, but its list of columns is never empty.
+namespace {
+
+bool is_named(const sql::Token& token, std::initializer_list<std::string_view> names) {
+  return std::ranges::any_of(names, [&](std::string_view name) { return equal_but_case(token.text, name); });
+}
+
+}  // namespace
+
+// A table can have one of these names too. Its list of columns begins with a name, whereas a call without arguments
+// continues with a symbol or a reserved word, as in changes(*) and changes(ALL).
 bool reads_counters(std::string_view text) {
   std::size_t at = 0;
-  std::string_view name, opening;
-  for (sql::Token next; (next = sql::next_token(text, at)).kind != sql::Token::Kind::End;
-       name = std::exchange(opening, next.text)) {
-    if (opening != "(" || next.text != ")") continue;
-    const std::string called = lower_case(sql::TokenCursor(name).take_name().value_or(""));
-    if (called == "last_insert_rowid" || called == "changes" || called == "total_changes") return true;
+  for (sql::Token name, opening, next; (next = sql::next_token(text, at)).kind != sql::Token::Kind::End;
+       name = std::exchange(opening, next)) {
+    if (opening.text != "(" || !is_named(name, {"last_insert_rowid", "changes", "total_changes"})) continue;
+    if (next.kind == sql::Token::Kind::Symbol || is_named(next, {"all", "distinct", "order"})) return true;
   }
   return false;
 }
