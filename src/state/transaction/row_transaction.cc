@@ -187,14 +187,14 @@ bool RowTransaction::end_run(View& view, std::optional<View::Went> went) {
   if (attempt == Attempt::Granted) return accept(view, *went), true;
   if (attempt == Attempt::Blocked && text().locking().wait() == Locking::NOWAIT)
     return reject(SQLITE_BUSY, "database is locked: another transaction holds a row of this query (NOWAIT)");
-  if (skips_locked()) want_no_skipped_rows();
+  if (skips_locked()) wait_only_for_other_locks();
   if (text().locking().wait() == Locking::NOWAIT) wanted_ = {kSharedDatabase};
   return repeat(Need::Rows);
 }
 
 // If another transaction has one of its rows by now, the next run chooses others. Otherwise, a claim needs a further
 // lock, such as that of a unique key, and waits for it.
-void RowTransaction::want_no_skipped_rows() {
+void RowTransaction::wait_only_for_other_locks() {
   std::unordered_set<std::uint64_t> chosen;
   for (const executor::RowChoice& row : recording_.choices) chosen.insert(static_cast<std::uint64_t>(row.value));
   const auto is_taken = [this](std::uint64_t key) {

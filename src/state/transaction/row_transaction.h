@@ -72,7 +72,7 @@ class RowTransaction {
   [[nodiscard]] bool has_row_locks() const { return held_ > 1; }
   [[nodiscard]] bool skips_locked() const;
   [[nodiscard]] int claim() const;  // as in executor::RowRecorder::Options
-  void want_no_skipped_rows();
+  void wait_only_for_other_locks();
   void woken(const LockTable::Wakeup& wakeup);
   bool repeat(Need need);
   Result<bool> add_locks_of_foreign_keys(View& view, View::Went went);
