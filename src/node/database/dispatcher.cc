@@ -259,7 +259,7 @@ void Dispatcher::responded(const Call& call, SqlReply&& reply) {
   }
   if (route.state() == State::Forwarded && !reply.transaction.ticket.empty() && call->canceled())
     roll_back_at_leader(*call);
-  const bool is_stale = !reply.outcome.error.empty() && command::is_stale(reply.outcome.error);
+  const bool is_stale = command::is_stale(command::decode_rejection(reply.outcome.error));
   if (route.responded(is_stale ? Response::Refusal : Response::Outcome) != State::Succeeded) return advance(call);
   call->finish(std::move(reply));
 }

@@ -24,6 +24,7 @@
 #include "http/replay_context.h"
 #include "relay/retry_rules.h"
 #include "session/permission.h"
+#include "session/refusal_rules.h"
 #include "session/resend.h"
 #include "sql/code_names.h"
 
@@ -82,16 +83,6 @@ class Disconnection final : public session::SqlCall {
   void done(session::SqlReply&& /*reply*/) override {}
   [[nodiscard]] bool canceled() const override { return false; }
 };
-
-// Why no retry can find out what an earlier attempt did: the database was replaced, or the record has expired.
-std::optional<std::string> why_unknowable(const session::Outcome& outcome) {
-  if (const std::optional<Error>& failure = outcome.failure) {
-    const bool unknowable = failure->code == Errc::TransactionLost && failure->effect == WriteEffect::Unknown;
-    return unknowable ? std::optional(failure->text()) : std::nullopt;
-  }
-  const std::optional<command::StatementError>& error = outcome.result.error;
-  return !outcome.bytes && error && command::is_stale(error->message) ? std::optional(error->message) : std::nullopt;
-}
 
 // The statements of a request, with where each came from.
 struct Script {
@@ -313,30 +304,12 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     if (session_.close(closed) == Progress::Finished) closed();
   }
 
-  // The first statement that can have had an effect on a node. Those of a pending transaction before it have none.
-  [[nodiscard]] std::size_t first_effective() {
-    const auto attempted = std::span(script_.statements).first(report_.outcomes.size() - 1);
-    const bool may_write = std::ranges::count(attempted, session::Kind::Write, &session::Statement::kind) != 0;
-    return session_.state().pending && first_ticket_.empty() && !may_write ? attempted.size() : 0;
-  }
-
-  // 0 unless the node turned the first statement away, so that the client can send the same request elsewhere.
-  [[nodiscard]] int refusal_status(const Error& failure, std::size_t first) const {
-    if (report_.outcomes.size() > first + 1 || command::ends_transaction(failure.code)) return 0;
-    // A COMMIT that was turned away has an unknown outcome too, because the client may have sent it before.
-    const bool in_doubt = failure.effect != WriteEffect::None;
-    if (in_doubt && (!report_.lost || failure.code == Errc::LeadershipLost)) return 0;
-    if (failure.code == Errc::Unauthorized) return 401;
-    return session::code_name(without_effect(failure)) == "SQLITE_BUSY" ? 503 : 0;
-  }
-
-  // Of a statement that has failed. If it was turned away, an earlier request with its key may have stored it.
-  [[nodiscard]] WriteEffect effect_of(std::size_t i) const {
-    const session::Outcome& outcome = report_.outcomes[i];
-    if (!outcome.failure || outcome.effect() != WriteEffect::None) return outcome.effect();
-    const bool may_be_resent = http::may_be_resend(recovery_.idempotency_key, parameters_) &&
-                               !session::only_reads(script_.statements[i].facts.text, session::Scope::NewSession);
-    return routing::effect_of_refusal(outcome.failure->code, {.may_be_resent = may_be_resent});
+  [[nodiscard]] session::Attempt attempt() const {
+    return {.statements = script_.statements,
+            .only_pending = session_.state().pending && first_ticket_.empty(),
+            .is_repeat = parameters_.repeat,
+            .may_be_resent = http::may_be_resend(recovery_.idempotency_key, parameters_),
+            .resent_by_relay = exchange_->request.rare().relayed.resent};
   }
 
   // Clients retry after Retry-After by themselves. That must not prolong a wait for a lock, or a doomed transaction.
@@ -346,29 +319,27 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     return failure.code == Errc::Busy && is_large && first_ticket_.empty();
   }
 
-  void respond() {
-    if (!report_.outcomes.empty()) {
-      // The relay's first attempt may have run the statements that this response would show as not attempted.
-      if (exchange_->request.rare().relayed.resent && report_.outcomes.back().effect() == WriteEffect::Unknown) {
-        exchange_->effect = WriteEffect::Unknown;
-        return around_.api.respond_error(*exchange_, 500, report_.outcomes.back().failure->text());
-      }
-      const std::size_t first = first_effective();
-      const std::optional<Error>& failure = report_.outcomes[first].failure;
-      if (const auto why = parameters_.repeat || !failure ? why_unknowable(report_.outcomes[first]) : std::nullopt) {
-        const bool was_sent = parameters_.repeat || command::was_attempted(*why);
-        exchange_->effect = was_sent ? WriteEffect::Unknown : WriteEffect::None;
-        return around_.api.respond(*exchange_, 409, http::kText, *why + "\n", "X-Rqlite-Cause: stale\r\n");
-      }
-      if (const int status = failure ? refusal_status(*failure, first) : 0; status != 0) {
-        exchange_->effect = effect_of(first);
-        if (status != 503) return around_.api.respond_error(*exchange_, status, failure->text());
-        std::string headers = "X-Rqlite-Cause: " + std::string(command::cause_name(*failure)) + "\r\n";
-        if (failure->cause == Cause::Overloaded) headers += "X-Rqlite-Overloaded: true\r\n";
-        if (may_lack_memory(*failure)) headers += http::kRetryAfter;
-        return around_.api.respond(*exchange_, status, http::kText, failure->text() + "\n", headers);
-      }
+  void respond_with(const session::Refusal& refusal) {
+    using Kind = session::Refusal::Kind;
+    const std::string text = refusal.error.text();
+    exchange_->effect = refusal.effect;
+    switch (refusal.kind) {
+      case Kind::InDoubt:
+        return around_.api.respond_error(*exchange_, 500, text);
+      case Kind::Unauthorized:
+        return around_.api.respond_error(*exchange_, 401, text);
+      case Kind::Stale:
+        return around_.api.respond(*exchange_, 409, http::kText, text + "\n", "X-Rqlite-Cause: stale\r\n");
+      case Kind::Unavailable:
+        std::string headers = "X-Rqlite-Cause: " + std::string(command::cause_name(refusal.error)) + "\r\n";
+        if (refusal.error.cause == Cause::Overloaded) headers += "X-Rqlite-Overloaded: true\r\n";
+        if (may_lack_memory(refusal.error)) headers += http::kRetryAfter;
+        return around_.api.respond(*exchange_, 503, http::kText, text + "\n", headers);
     }
+  }
+
+  void respond() {
+    if (const auto refusal = session::refusal_of(report_, attempt())) return respond_with(*refusal);
     if (session_.lost_results()) std::ranges::for_each(report_.outcomes, session::report_if_lost);
     Rope body;
     body.append(R"({"results":[)");
@@ -420,7 +391,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     out.append(R"(,"length":)").append(std::to_string(script_.statements[i].facts.text.size()));
     if (const session::Outcome& outcome = report_.outcomes[i]; outcome.failed()) {
       out.append(R"(,"code":")").append(code_of(outcome, recovery_));
-      out.append(R"(","effect":")").append(effect_name(effect_of(i))).append("\"");
+      out.append(R"(","effect":")").append(effect_name(session::effect_of(report_, attempt(), i))).append("\"");
     } else if (outcome.result.columns.size != 0) {  // RETURNING: the result has only the rows
       if (outcome.result.affected != 0)
         out.append(R"(,"rows_affected":)").append(std::to_string(outcome.result.affected));

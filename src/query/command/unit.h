@@ -36,9 +36,14 @@ inline constexpr const char* kExpired =
 // pb::Request::erases_responses.
 inline constexpr const char* kErased =
     "the request was executed earlier, but its response was erased, so its outcome is unknown";
-// Whether the log has refused an idempotent request with this Outcome::error, because it cannot check it.
-inline bool is_stale(std::string_view error) { return error == kReplaced || error == kExpired || error == kErased; }
-// Whether such a refusal proves that there was an earlier attempt.
-inline bool was_attempted(std::string_view error) { return error == kErased; }
+
+// Idempotency records and the responses of peers encode a rejection as one of the texts above, which therefore belong
+// to those formats. Only decode_rejection() compares them.
+enum class Rejection : std::uint8_t { None, Refused, NeverDone, Canceled, Forgotten, Replaced, Expired, Erased };
+Rejection decode_rejection(std::string_view error);
+// Whether the log has rejected an idempotent request because it cannot check it.
+constexpr bool is_stale(Rejection rejection) {
+  return rejection == Rejection::Replaced || rejection == Rejection::Expired || rejection == Rejection::Erased;
+}
 
 }  // namespace rq::command

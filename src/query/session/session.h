@@ -125,6 +125,7 @@ class Session {
 
   [[nodiscard]] const Client& client() const { return client_; }
   [[nodiscard]] State& state() { return state_; }
+  [[nodiscard]] const State& state() const { return state_; }
 
  private:
   class Call;

@@ -280,7 +280,7 @@ Result<RequestRun::End> SqlExecutor::run_unit(const raft::Group& group, EntryRun
     outcome.results = changes_text(writer_->last_insert_rowid(), writer_->changes());
   set_context(group.wall_ms, group.seed);
   writer_->set_counters(before.last_insert_rowid, before.changes, before.total_changes);
-  if (outcome.error == command::kRefused) {
+  if (command::fate_of(outcome) == command::Fate::Refused) {
     units_refused_.fetch_add(1, std::memory_order_relaxed);
     log::warn("executor", "rejected a transaction because the database changed after it ran, index=" +
                               std::to_string(group.index.value));

@@ -188,7 +188,8 @@ command::Outcome OnceTable::answer(const OnceRecord& record, const pb::Once& onc
     outcome.error = record.error;
     if (record.kind == OnceRecord::Kind::Session) take_session_details(record.details, outcome);
     // The record does not say whether its SQL string had committed something before BEGIN.
-    if (record.error != fixed_text(Errc::OpenTransaction) && record.error != command::kErased)
+    if (record.error != fixed_text(Errc::OpenTransaction) &&
+        command::decode_rejection(record.error) != command::Rejection::Erased)
       outcome.error_effect = WriteEffect::None;
   }
   return outcome;

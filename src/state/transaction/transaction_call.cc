@@ -57,13 +57,15 @@ bool continues_after_end(std::string_view sql) {
 }
 
 Error never_done(const command::Outcome& outcome) {
-  const bool canceled = outcome.error == command::kWasCanceled || outcome.error_code == SQLITE_INTERRUPT;
+  using command::Rejection;
+  const Rejection rejection = command::decode_rejection(outcome.error);
+  const bool canceled = rejection == Rejection::Canceled || outcome.error_code == SQLITE_INTERRUPT;
   // An idempotency record keeps only the text of the error.
   const bool is_full = outcome.error_code == SQLITE_FULL || outcome.error.starts_with(sqlite3_errstr(SQLITE_FULL));
-  const Cause cause = outcome.error == command::kNeverDone ? Cause::Failover
-                      : canceled                           ? Cause::Canceled
-                      : is_full                            ? Cause::DiskFull
-                                                           : Cause::Unspecified;
+  const Cause cause = rejection == Rejection::NeverDone ? Cause::Failover
+                      : canceled                        ? Cause::Canceled
+                      : is_full                         ? Cause::DiskFull
+                                                        : Cause::Unspecified;
   return command::rolled_back(cause, outcome.error);
 }
 
