@@ -71,11 +71,13 @@ class Load:
         else:
             self.errors[rest[:300]] += 1
 
-    def burst(self):
+    def burst(self, fault=None):
         for _ in range(BURST):
             self.send()
-        for _ in range(BURST):
+        for number in range(BURST):
             self.receive()
+            if fault and number == BURST // 4:
+                fault()
 
     def during(self, faults):
         """Keeps CLIENTS requests in progress. faults() gets a function that waits until more of them have ended."""
@@ -142,6 +144,8 @@ def run_phases(shop, load):
         f"{RESTARTS} planned restarts": lambda: load.during(lambda proceed: restart_each_node(shop, proceed)),
         f"{CRASHES} killed leaders": lambda: load.during(lambda proceed: crash_leaders(shop, proceed)),
     }
+    if ROW_LOCKS:  # the holders of locks must replay while all other clients reconnect too
+        phases["a killed leader in a burst"] = lambda: load.burst(shop.leader().kill)
     for name, phase in phases.items():
         count, earlier, begun = load.count(), load.errors.copy(), time.monotonic()
         phase()

@@ -246,13 +246,23 @@ void SqlExecutor::set_context(std::int64_t wall_ms, std::string_view seed) {
   writer_->random().set_seed(seed);
 }
 
+// Clients that are between two transactions must reconnect too, so the latest count would be too low.
+void SqlExecutor::note_replayable(const pb::Unit& unit) {
+  constexpr auto kMaximumLasts = std::chrono::seconds(10);
+  const SteadyTime now = options_.clock->now();
+  replayable_unit_at_.store(now, std::memory_order_relaxed);
+  if (unit.open_transactions() < open_transactions() && now < open_transactions_at_ + kMaximumLasts) return;
+  open_transactions_.store(unit.open_transactions(), std::memory_order_relaxed);
+  open_transactions_at_ = now;
+}
+
 // A transaction over several requests, which has run in a private view, or the question what became of it. Within a
 // term the leader alone decides what precedes an entry; an entry of another term may have others before it.
 Result<RequestRun::End> SqlExecutor::run_unit(const raft::Group& group, EntryRun& run, std::size_t place) {
   command::Outcome& outcome = outcomes_[place];
   const pb::Request& request = proposals_[place]->request();
   const pb::Unit& unit = request.unit();
-  if (unit.replayable()) replayable_unit_at_.store(options_.clock->now(), std::memory_order_relaxed);
+  if (unit.replayable()) note_replayable(unit);
   if (unit.term() != group.term.value || !request.transaction() || unit.steps_size() != request.statements_size()) {
     const bool forgotten = unit.term() == 0 && once_ && !once_->reaches_back_to(Index{unit.since()});
     const bool canceled = unit.canceled() && apply_rules(position_.registers) >= kRecordedCancels;

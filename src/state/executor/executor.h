@@ -149,6 +149,7 @@ class Executor : public raft::StateMachine {
   virtual Index durable_index() const = 0;  // the log may be cut up to here (less the trailing entries)
   virtual Status status() const = 0;
   virtual SteadyTime replayable_unit_at() const = 0;  // when pb::Unit::replayable was last applied; never blocks
+  virtual std::uint32_t open_transactions() const = 0;  // the recent maximum of those units
   // The last entry whose waiters have been given their results; it is set before the first of them runs. Any thread.
   Index acknowledged_index() const override = 0;
   // A sync of the database's files failed: what is read may be old, nothing is applied, and only another open goes on.

@@ -85,6 +85,7 @@ class SqlExecutor final : public Executor {
   Status status() const override;
   bool stopped() const override { return stopped_; }
   SteadyTime replayable_unit_at() const override { return replayable_unit_at_.load(std::memory_order_relaxed); }
+  std::uint32_t open_transactions() const override { return open_transactions_.load(std::memory_order_relaxed); }
   std::optional<Poison> poisoned() const override;
   void allow_skip(Index poison) override { skips_.insert(poison); }
   journal::Journal& journal() override { return journal_; }
@@ -135,6 +136,7 @@ class SqlExecutor final : public Executor {
   Result<> await_release(Index index, SupervisedRun& supervised);
   Result<RequestRun::End> run_load_text(EntryRun& run, std::uint32_t number, const pb::Request& request,
                                         command::Outcome& outcome, RequestRun::Answer answer);
+  void note_replayable(const pb::Unit& unit);
   void set_context(std::int64_t wall_ms, std::string_view seed);
   Result<RequestRun::End> run_unit(const raft::Group& group, EntryRun& run, std::size_t place);
   Result<> refuse_group(const raft::Group& group, Position& next, const Error& error);
@@ -201,6 +203,8 @@ class SqlExecutor final : public Executor {
   std::atomic<std::uint32_t> poison_attempts_{0};
   std::atomic<std::uint64_t> checkpoints_{0}, commits_{0}, units_refused_{0};
   std::atomic<SteadyTime> replayable_unit_at_{SteadyTime::min()};
+  std::atomic<std::uint32_t> open_transactions_{0};
+  SteadyTime open_transactions_at_ = SteadyTime::min();
   Position position_;
   SteadyTime next_pass_{}, drain_again_{};
   std::chrono::milliseconds pass_gap_{0};

@@ -1,4 +1,5 @@
 // Connects interactive transactions (transaction/transactions.h) to the store's log, readers and statistics.
+#include <algorithm>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -12,9 +13,13 @@ namespace rq::store {
 
 void Store::expect_replay(std::chrono::nanoseconds time) {
   constexpr auto kRecently = std::chrono::seconds(10);
+  constexpr auto kTimeToReconnect = std::chrono::milliseconds(10);
   if (clock_.now() >= executor_->replayable_unit_at() + kRecently) return;
   // With the write lock, the one replay keeps other writes away by itself.
-  gate_.reserve(time, std::chrono::seconds(has_row_locks() ? 3 : 0));
+  const std::chrono::milliseconds extension_max = std::chrono::seconds(has_row_locks() ? 3 : 0);
+  // All clients reconnect at once, and no replay may get through until their TLS handshakes are done.
+  const auto handshakes = std::min(executor_->open_transactions() * kTimeToReconnect, extension_max);
+  gate_.reserve(time + handshakes, extension_max - handshakes);
 }
 
 void Store::expect_replayed_rowids() {

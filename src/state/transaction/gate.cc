@@ -495,6 +495,11 @@ void Gate::reserve(std::chrono::nanoseconds time, std::chrono::nanoseconds exten
   });
 }
 
+bool Gate::is_reserved() const {
+  const std::lock_guard lock(state_->mutex);
+  return state_->reserved_until.has_value();
+}
+
 void Gate::extend_reservation() {
   with_state([](State& state, Calls&) {
     if (!state.reserved_until) return;

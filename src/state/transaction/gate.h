@@ -133,6 +133,7 @@ class Gate {
   void reserve(std::chrono::nanoseconds time, std::chrono::nanoseconds extension_max = {});
   // A replay has made progress: a reservation lasts for at least kReplayPause from now, within its `extension_max`.
   void extend_reservation();
+  bool is_reserved() const;
   static constexpr std::chrono::milliseconds kReplayPause{250};
 
   // ---- time

@@ -356,7 +356,9 @@ bool OpenTransaction::report_rejection() {
 
 bool OpenTransaction::lock() {
   if (const std::optional<Error> refusal = ground_.refuses_writes()) return machine_.refused(*refusal), true;
-  if (row_locks_ && !ground_.slots.take(this, slot_user(ground_.options, user_))) return wait_for_slot();
+  // A replay must not wait for the slots of transactions that are waiting for the replays.
+  const bool needs_slot = row_locks_ && !(call_->request.session().replay() && ground_.gate.is_reserved());
+  if (needs_slot && !ground_.slots.take(this, slot_user(ground_.options, user_))) return wait_for_slot();
   if (workspace_.reader()) return wait([this] { queue_for_lock(); });
   // It waits for the WAL now rather than with the write lock, which the open transactions may need in order to end.
   return wait([this] {
@@ -737,6 +739,7 @@ bool OpenTransaction::commit() {
   if (!pass) return report_abort({Errc::TransactionTimeout, pass.error().detail});
   pb::Request unit = workspace_.unit(key_);
   unit.mutable_unit()->set_replayable(replayable_);
+  if (row_locks_) unit.mutable_unit()->set_open_transactions(static_cast<std::uint32_t>(ground_.slots.demand()));
   unit.mutable_unit()->set_migration_timeout_ms(profile_.migration_timeout_ms);
   // A large one frees its copy of the statements before the log makes others.
   if (!unit.unit().parts().empty()) workspace_.release_view();

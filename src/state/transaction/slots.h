@@ -46,6 +46,12 @@ class Slots {
     wake();
   }
 
+  // The transactions that have a slot or wait for one.
+  std::size_t demand() {
+    const std::lock_guard lock(mutex_);
+    return owners_.size() + waiting_.size();
+  }
+
  private:
   struct Waiter {
     Owner owner;
