@@ -46,6 +46,10 @@ const char* rq_changed_column(sqlite3* db, int column) {
   return of->colFlags & COLFLAG_VIRTUAL ? 0 : of->zCnName;
 }
 
+int rq_is_in_primary_key(sqlite3* db, int column) {
+  return (db->pPreUpdate->pTab->aCol[column].colFlags & COLFLAG_PRIMKEY) != 0;
+}
+
 static void check_schema(Parse* parse, int pragma, const char* schema) {
   if (pragma == PragTyp_INDEX_INFO || pragma == PragTyp_INDEX_LIST || pragma == PragTyp_FOREIGN_KEY_LIST ||
       pragma == PragTyp_FOREIGN_KEY_CHECK)

@@ -32,6 +32,8 @@ static void report_returned_row(struct Vdbe* vdbe, const struct VdbeOp* op);
 static int add_row_keys(struct Parse* parse, struct Select* select);
 static int filter_claim(struct Parse* parse, const struct Expr* where);
 static void filter_row(struct sqlite3_context* context, int count, struct sqlite3_value** values);
+static int hook_needs_each_row(const struct sqlite3* db);
+static void report_clear(struct sqlite3* db, int schema);
 static const struct Table* hidden_table(struct sqlite3* db);
 static int omit_own_table(struct Parse* parse, struct Select* select);
 static const struct sqlite3_api_routines* api_of_extensions(const struct sqlite3_api_routines* api);
@@ -115,6 +117,7 @@ static float with_nan_of_x86(float result, float x, float y) {
 #include "read_locks.inc"
 #include "writeback.inc"
 #include "row_locks.inc"
+#include "passive_hook.inc"
 
 static void take_the_place(const char* name, int arguments, void (*ours)(sqlite3_context*, int, sqlite3_value**)) {
   FuncDef* function = original_sqlite3FunctionSearch(SQLITE_FUNC_HASH(name[0], sqlite3Strlen30(name)), name);

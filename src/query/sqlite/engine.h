@@ -27,7 +27,8 @@
 ** 15. The authorizer does not report every table that a statement reads.
 ** 16. A statement whose plan may depend on a variable is compiled again after each sqlite3_clear_bindings().
 ** 17. A sync of many megabytes delays the syncs of the Raft log on the same disk.
-** 18. Row locks need the keys that a statement probes and the rows that it returns, and choose its rowids. */
+** 18. Row locks need the keys that a statement probes and the rows that it returns, and choose its rowids.
+** 19. A preupdate hook changes the pages that some statements write. */
 #ifndef RQ_SQLITE_ENGINE_H
 #define RQ_SQLITE_ENGINE_H
 
@@ -139,6 +140,9 @@ int sqlite3_preupdate_depth(sqlite3* db);
 int sqlite3_preupdate_old(sqlite3* db, int column, sqlite3_value** value);
 int sqlite3_preupdate_new(sqlite3* db, int column, sqlite3_value** value);
 int sqlite3_preupdate_blobwrite(sqlite3* db);
+/* While this is on, statements are compiled as without a hook. When one of them removes all rows of a table or index at
+** once, the hook is called once, with a null table, and must then call no function about the change. */
+void rq_make_hook_passive(sqlite3* db, int on);
 
 /* Within a preupdate hook: the table whose row is about to change. */
 typedef struct rq_changed {
@@ -148,6 +152,7 @@ typedef struct rq_changed {
 rq_changed rq_changed_table(sqlite3* db);
 /* Null: a generated column that isn't stored; the hook has no value of it. */
 const char* rq_changed_column(sqlite3* db, int column);
+int rq_is_in_primary_key(sqlite3* db, int column);
 /* The same: whether SQLite takes notes by which it can undo what the statement under way does from now on. */
 int rq_takes_notes(sqlite3* db);
 /* Of a statement that has just ended with an error: it did so without undoing anything (OR FAIL, RAISE(FAIL)). */

@@ -84,10 +84,22 @@ Result<bool> keeps_its_values(sql::Connection& connection, const Capture::Before
 
 }  // namespace
 
+void Capture::attach(sqlite3* db, journal::Files* journal, sql::RowObserver* observer) {
+  db_ = db;
+  journal_ = journal;
+  observer_ = observer;
+  set_hook();
+}
+
+void Capture::set_hook() {
+  sqlite3_preupdate_hook(db_, on_ || observer_ != nullptr ? changing : nullptr, this);
+  rq_make_hook_passive(db_, !on_ && observer_ != nullptr ? 1 : 0);
+}
+
 bool Capture::switch_to(bool on) {
   if (on == on_) return false;
   on_ = on;
-  sqlite3_preupdate_hook(db_, on ? changing : nullptr, this);
+  set_hook();
   return true;
 }
 
@@ -125,10 +137,12 @@ void Capture::statement_failed(sqlite3_stmt* statement) {
   if (listening_ && noted_ && rq_keeps_its_work(statement) == 0) journal_->cut_back(statement_);
 }
 
-void Capture::changing(void* self, sqlite3* /*db*/, int op, const char* schema, const char* table,
+void Capture::changing(void* self, sqlite3* db, int op, const char* schema, const char* table,
                        sqlite3_int64 old_id, sqlite3_int64 new_id) {
   auto* capture = static_cast<Capture*>(self);
-  if (capture->listening_ && std::string_view(schema) == "main") capture->row(op, table, old_id, new_id);
+  if (capture->observer_ != nullptr) capture->observer_->changing({db, op, schema, table, old_id, new_id});
+  if (capture->on_ && capture->listening_ && std::string_view(schema) == "main")
+    capture->row(op, table, old_id, new_id);
 }
 
 const Capture::Known& Capture::known(const char* table) {

@@ -4,7 +4,7 @@
 // where a savepoint or a statement begins, and gone back to when it is rolled back.
 // It does not report the rows that DDL removes or changes, nor the value that an incremental BLOB write leaves. Under
 // apply rules 5 such a table is invalidated in the record instead, and shadow tables are not captured.
-// While the hook is set, SQLite deletes all rows of a table one by one: it is set on all members or on none.
+// While capture is on, SQLite deletes all rows of a table one by one: it is on for all members or for none.
 // Thread: apply. Errors are the journal's, told by its write().
 #pragma once
 
@@ -20,6 +20,7 @@
 
 #include "journal/files.h"
 #include "sql/connection.h"
+#include "sql/row_observer.h"
 
 namespace rq::executor {
 
@@ -48,8 +49,8 @@ class Capture {
     const bool before_;
   };
 
-  // Both outlive it.
-  void attach(sqlite3* db, journal::Files* journal) { db_ = db, journal_ = journal; }
+  // All outlive it. The observer, which may be null, shares the hook, and is called even while capture is off.
+  void attach(sqlite3* db, journal::Files* journal, sql::RowObserver* observer);
   // True: statements compiled before are not to be run any more.
   bool switch_to(bool on);
   bool on() const { return on_; }
@@ -94,12 +95,14 @@ class Capture {
   static void changing(void* self, sqlite3* db, int op, const char* schema, const char* table, sqlite3_int64 old_id,
                        sqlite3_int64 new_id);
   void row(int op, const char* table, std::int64_t old_id, std::int64_t new_id);
+  void set_hook();
   void begin_entry();
   const Known& known(const char* table);
   void forget_tables();
 
   sqlite3* db_ = nullptr;
   journal::Files* journal_ = nullptr;
+  sql::RowObserver* observer_ = nullptr;
   bool on_ = false, listening_ = false, exact_ = false, editing_ = false;
   std::vector<journal::Files::Mark> savepoints_;
   bool noted_ = false;  // SQLite can undo what the statement under way does from here on

@@ -70,7 +70,7 @@ Result<> SqlExecutor::try_attach() {
     ledger_->advance(position_);
   }
   RQ_TRY(writer_, Writer::open({paths_.database, options_.clock, options_.statements_cached, options_.cache_kib,
-                                options_.spill_pages, &journal_},
+                                options_.spill_pages, &journal_, options_.row_observer},
                                *shim_, position_.registers));
   database_bytes_ = writer_->database_bytes();
   can_shrink_ = writer_->file_is_oversized();

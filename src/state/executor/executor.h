@@ -46,6 +46,7 @@
 #include "journal/journal.h"
 #include "raft/state_machine.h"
 #include "sql/encoder_choice.h"
+#include "sql/row_observer.h"
 
 namespace rq::executor {
 
@@ -91,6 +92,7 @@ struct Options {
   RelayedWrites* relayed = nullptr;          // null: it serves no relayed writes
   Listener* listener = nullptr;              // who hears what entries did; null: nobody
   sql::EncoderChoice encoders = nullptr;     // for responses only: stored ones are always JSON
+  sql::RowObserver* row_observer = nullptr;  // it affects neither results nor pages
 };
 
 struct Poison {

@@ -45,7 +45,7 @@ Result<std::unique_ptr<Writer>> Writer::open(const WriterOptions& options, ledge
   open.lookaside_slots = 500;
   RQ_TRY(open.extensions, sql::find_extensions(registers.extensions));
   RQ_TRY(writer->connection_, sql::Connection::open(sql::Purpose::Writer, open));
-  writer->capture_.attach(writer->connection_->handle(), options.journal);
+  writer->capture_.attach(writer->connection_->handle(), options.journal, options.row_observer);
   RQ_CHECK(writer->configure(options));
   RQ_CHECK(take_locks(vfs));
   sqlite3_busy_timeout(writer->connection_->handle(), 0);

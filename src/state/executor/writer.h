@@ -31,6 +31,7 @@ struct WriterOptions {
   std::int64_t cache_kib = 64 * 1024;
   std::uint32_t spill_pages = 8192;
   journal::Files* journal = nullptr;  // null: a private view, whose changed rows go nowhere
+  sql::RowObserver* row_observer = nullptr;
 };
 
 class Writer {
