@@ -226,18 +226,20 @@ def test_a_backfill_and_a_dropped_column_are_undone_beside_a_writer():
         try:
             mistake = "UPDATE users SET email = hex(randomblob(9)) WHERE rowid BETWEEN :first AND :last"
             cluster.shell("-e", f".backfill --rows 25 --unchecked users {mistake}")
+            write(node, "UPDATE users SET logins = logins + 1 WHERE id = 1")  # the plan must see that this is usual
             flags = ["-from", start, "-match", "set email", "-user", "admin", "-skip-conflicts", "-o", "range.sql"]
             summary = history(cluster, "undo", *flags)
             assert "8 to undo" in summary and summary.count("randomblob") == 1, summary
             write(node, "UPDATE users SET email = 'own' WHERE id = 7")
             assert "users (id=7): has been changed" in cluster.shell("-m", "list", "-f", "range.sql")
             index = write(node, "ALTER TABLE users DROP city")  # a login may share its log entry
+            write(node, "UPDATE users SET logins = logins + 1 WHERE id = 1")
             history(cluster, "undo", "-from", index, "-match", "drop city", "-o", "column.sql")
             write(node, "INSERT INTO users(email) VALUES('new')")
             cluster.shell("-f", "column.sql")
         finally:
             done.set()
-        logins = sum(writer.result() for writer in writers)
+        logins = 2 + sum(writer.result() for writer in writers)
         assert node.rows("SELECT sum(logins) FROM users") == [[logins]]
         others = node.rows("SELECT email, city FROM users WHERE (email, city) IS NOT (id, -id) ORDER BY id")
         assert others == [["own", -7], ["new", None]], others
@@ -245,6 +247,24 @@ def test_a_backfill_and_a_dropped_column_are_undone_beside_a_writer():
         assert "after -to" in history(cluster, "undo", "-from", start + 1, "-to", start, status=1)
         for flags in ([], ["-from", start], ["-index", start, "-to", start], ["-from", 1, "-to", 2, "-request", 1]):
             history(cluster, "undo", *flags, status=2)
+
+
+def test_a_new_row_does_not_get_the_values_of_a_deleted_row_with_its_key():
+    with SecureCluster(1) as cluster:
+        node = open_shop(cluster)
+        write(node, "CREATE TABLE users(id INTEGER PRIMARY KEY, name, city)")
+        write(node, "INSERT INTO users(name, city) VALUES('Ada', 'Rome'), ('Bo', 'Oslo')")
+        index = write(node, "ALTER TABLE users DROP city")
+        path = undo_file(cluster, index)
+        write(node, "DELETE FROM users WHERE name = 'Bo'", "INSERT INTO users(name) VALUES('Cy')")
+        conflict = "users (id=2): may have been replaced"
+        assert conflict in cluster.shell("-f", str(path), status=1)
+        path.unlink()
+        write(node, "UPDATE users SET name = 'Ida' WHERE id = 1")
+        assert conflict in history(cluster, "undo", "-index", index, status=1)
+        assert conflict not in history(cluster, "undo", "-index", index, "-trust-keys")
+        cluster.shell("-f", str(undo_file(cluster, index, "-skip-conflicts")))
+        assert node.rows("SELECT name, city FROM users") == [["Ida", "Rome"], ["Cy", None]]
 
 
 def test_a_search_spans_lines_and_names_what_it_has_left_out():

@@ -121,14 +121,16 @@ Result<> Replay::download() {
 Result<> Replay::open_executor() {
   if (executor_) return {};
   RQ_CHECK(ledger::install(context_.disk, ledger::paths_in(dir_), image_, base_.position));
-  Result<std::unique_ptr<executor::Executor>> opened = executor::Executor::open({.disk = &context_.disk,
-                                                                                 .clock = &context_.clock,
-                                                                                 .dir = dir_,
-                                                                                 .cache_kib = 32 << 10,
-                                                                                 .journal_bytes = 16U << 20,
-                                                                                 .wal_bytes_soft = 32U << 20,
-                                                                                 .wal_bytes_hard = 48U << 20,
-                                                                                 .listener = &listener_});
+  Result<std::unique_ptr<executor::Executor>> opened = executor::Executor::open(
+      {.disk = &context_.disk,
+       .clock = &context_.clock,
+       .dir = dir_,
+       .cache_kib = 32 << 10,
+       .journal_bytes = 16U << 20,
+       .wal_bytes_soft = 32U << 20,
+       .wal_bytes_hard = 48U << 20,
+       .listener = &listener_,
+       .row_observer = context_.row_observer});
   if (!opened && opened.error().code == Errc::Unsupported && !base_.extensions.empty())
     return fail(Errc::Unsupported, opened.error().text() + "; the cluster used these extensions: " + base_.extensions +
                                        "; pass the same -extensions-path and -extensions-trust as it had");
@@ -177,30 +179,41 @@ Result<> Replay::run_to(Index index) {
   return {};
 }
 
-// The proposals run in a second replay, whose base is the present state of this one.
-Result<> Replay::copy_within_next(std::size_t proposals, const std::string& path) {
-  RQ_TRY(const Cursor::Entry* const entry, peek());
-  RQ_ASSERT(proposals <= entry->group.proposals.size());
-  Cursor::Entry part = *entry;
-  part.group.proposals.resize(proposals);
+Result<std::unique_ptr<Replay>> Replay::fork(const ReplayContext& context) {
   RQ_CHECK(open_executor());
   RQ_TRY(const raft::MachineSnapshot pinned, executor_->snapshot());
   executor_->release(pinned.id);
   RQ_TRY(const ledger::Line line, ledger::decode(std::string_view(pinned.data).substr(0, ledger::kLineBytes)));
   Base base = base_;
   base.position = line.position;
-  ReplayContext context = context_;
-  context.dir += "/partial";
-  Replay partial(context, timeline_, std::move(base));
-  RQ_CHECK(context.disk.make_dirs(partial.dir_));
-  RQ_CHECK(copy(partial.image_));
-  RQ_CHECK(partial.execute(part, nullptr));
-  RQ_CHECK(partial.copy(path));
-  partial.executor_.reset();
-  return executor::Executor::wipe(context.disk, partial.dir_);
+  base.name.mark = mark_;
+  std::unique_ptr<Replay> other(new Replay(context, timeline_, std::move(base)));
+  RQ_CHECK(context.disk.make_dirs(other->dir_));
+  RQ_CHECK(copy(other->image_));
+  return other;
+}
+
+// Reads take the places of the other proposals, because random numbers and stops depend on a proposal's position.
+Result<> Replay::apply_part(Cursor::Entry entry, std::size_t first, std::size_t end) {
+  std::vector<std::string_view>& proposals = entry.group.proposals;
+  RQ_ASSERT(first <= end && end <= proposals.size());
+  pb::Proposal read;
+  read.mutable_request()->set_read_only(true);
+  const std::string placeholder = read.SerializeAsString();
+  for (std::size_t i = 0; i < proposals.size(); ++i)
+    if (i < first || i >= end) proposals[i] = placeholder;
+  entry.mark.index = mark_.index.next();
+  return execute(entry, nullptr);
+}
+
+Result<> Replay::discard() {
+  executor_.reset();
+  return executor::Executor::wipe(context_.disk, dir_);
 }
 
 Result<> Replay::apply(const Cursor::Entry& entry, std::vector<command::Outcome>* results) {
+  RQ_CHECK(open_executor());
+  RQ_CHECK(note_doubt(entry));
   RQ_CHECK(execute(entry, results));
   return compare_chain(entry);
 }
@@ -208,7 +221,6 @@ Result<> Replay::apply(const Cursor::Entry& entry, std::vector<command::Outcome>
 Result<> Replay::execute(const Cursor::Entry& entry, std::vector<command::Outcome>* results) {
   if (context_.canceled) return fail(Errc::Canceled);
   RQ_CHECK(open_executor());
-  RQ_CHECK(note_doubt(entry));
   const replica::GroupView& group = entry.group;
   raft::Stops listed;
   for (const pb::Hold::Stop& stop : entry.stored->stops()) {

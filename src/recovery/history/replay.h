@@ -39,6 +39,7 @@ struct ReplayContext {
   const std::atomic<bool>& canceled;
   std::function<void(const Progress&)> progress;  // called often
   std::function<void(const std::string&)> warn;
+  sql::RowObserver* row_observer = nullptr;  // sees all entries that run, also those after the requested state
 };
 
 class Replay {
@@ -55,7 +56,7 @@ class Replay {
   const Mark& mark() const { return mark_; }
   const Base& base() const { return base_; }
   const ledger::Registers& settings() const { return listener_.registers; }
-  // The database file, for other connections to read until the next step.
+  // The database file, for other connections to read. Only a read transaction keeps its state past the next step.
   Result<std::string> database();
 
   // Applies the next entry, which must be restorable from the same base, and returns it. `results`: null, or receives
@@ -65,15 +66,18 @@ class Replay {
   Result<std::uint64_t> digest();          // executor::ImageDigest
   Result<> copy(const std::string& path);  // to a new, synced SQLite file; a later proof covers it
 
-  // These end the replay. They return why the state is not proven, or nothing if it is. An unproven state is an error
-  // unless the context allows it.
+  // These may apply later entries, and save() ends the replay. They return why the state is not proven, or nothing if
+  // it is. An unproven state is an error unless the context allows it.
   Result<std::string> prove();
   Result<std::string> save(const std::string& path);  // a complete and synced SQLite file, in the context's directory
 
   Result<const Cursor::Entry*> peek();  // the entry that step() will apply
-  // A copy() of the state after the first proposals of that entry. The cluster never committed that state, so only
-  // the replay of the whole entry can prove anything.
-  Result<> copy_within_next(std::size_t proposals, const std::string& path);
+  // A replay of the present state in the directory of another context, which must outlive it. It can reach states
+  // within an entry, which the cluster never committed. So it proves nothing, and advances only by apply_part().
+  Result<std::unique_ptr<Replay>> fork(const ReplayContext& context);
+  // Applies the proposals from `first` up to, but without, `end` as an entry of their own, under the fork's next index.
+  Result<> apply_part(Cursor::Entry entry, std::size_t first, std::size_t end);
+  Result<> discard();  // ends the replay, and removes its database
 
  private:
   struct SettingsListener final : executor::Listener {

@@ -174,12 +174,53 @@ TEST_F(HistoryReplay, RestoresAroundAWriteWhileTheArchiveGrows) {
     archive();
     const Use second(*this);
     const auto all = [](const auto&...) { return true; };
-    const auto states = restore_around(first.context, {first.timeline, index, index, second.timeline, present, all});
+    const auto ignore = [](const RunBoundary&) { return Result<>(); };
+    const auto states = restore_around(first.context,
+                                       {first.timeline, index, index, second.timeline, present, all, ignore});
     ASSERT_TRUE(states) << error_text(states);
+    EXPECT_FALSE(states->has_gap);
     EXPECT_EQ(dump_of(states->before), dumps_.at(before));
     EXPECT_EQ(dump_of(states->after), dumps_.at(index));
     EXPECT_EQ(dump_of(states->present), dumps_.at(present));
   }
+}
+
+struct RowEvents final : sql::RowObserver {
+  void changing(const Change& change) override {
+    if (change.table == nullptr || std::string_view(change.table) == "t")
+      text += change.table == nullptr ? "*" : std::to_string(change.new_rowid);
+  }
+  std::string text;
+};
+
+TEST_F(HistoryReplay, AnObserverSeesEachLaterChangeOnceAndChangesNoPage) {
+  take_base();
+  const auto request = request_of("INSERT INTO t(v) VALUES(randomblob(3000 + last_insert_rowid()))");
+  const Index first = log_.append({request, request, request, request}),
+              last = log_.append({request, request, request});
+  write("ANALYZE; ANALYZE");
+  write("DELETE FROM t");
+  archive();
+  take_base();
+  const Index present = insert();
+  archive();
+  Use use(*this);
+  RowEvents events;
+  use.context.row_observer = &events;
+  const auto odd = [](const Mark&, const std::vector<Write>&, std::size_t which) { return which % 2 == 1; };
+  const auto reached = [&](const RunBoundary& boundary) {
+    events.text += boundary.is_start ? "(" : ")";
+    return Result<>();
+  };
+  const auto compare = [&](const std::string& forked, const std::string& proven) {
+    events.text += dump_of(forked) == dump_of(proven) ? "=" : "!";
+    return Result<>();
+  };
+  const auto states = restore_around(use.context,
+                                     {use.timeline, first, last, use.timeline, present, odd, reached, compare});
+  ASSERT_TRUE(states) << error_text(states);
+  EXPECT_EQ(events.text, "1(2)3(4)5(6)7=**1");
+  EXPECT_FALSE(states->has_gap) << ::testing::PrintToString(warnings_);
 }
 
 TEST_F(HistoryReplay, RestoresEveryIndex) {

@@ -15,6 +15,13 @@ struct WriteStates {
   std::size_t runs = 0;                // of consecutive selected writes; 0: none was selected, and there are no files
   std::string before, after, present;  // SQLite files in the context's directory
   ledger::Registers settings;          // at present
+  bool has_gap = false;                // some entries between `after` and `present` were not replayed
+};
+
+struct RunBoundary {
+  bool is_start;
+  std::size_t runs;   // in all
+  std::string state;  // a SQLite file, which may be Replay::database()
 };
 
 struct WriteSelection {
@@ -24,10 +31,13 @@ struct WriteSelection {
   Index present_index;
   // Called once for each write of these entries, in order, with all the writes of its entry.
   std::function<bool(const Mark&, const std::vector<Write>&, std::size_t which)> selects;
-  // If there are several runs, it is called for each, in order, with the files of the states around it.
-  std::function<Result<>(const std::string& before, const std::string& after)> add_run;
+  // Called when the replay has reached the start or the end of a run, and before it runs any later write.
+  std::function<Result<>(const RunBoundary&)> reached;
+  // If a boundary is within an entry, a fork provides the states. Its last one must have the rows of the proven one.
+  std::function<Result<>(const std::string& forked, const std::string& proven)> check_same_rows;
 };
 
+// The context's observer sees the changes between the boundaries once, in order.
 // Errc::BadRequest: one of the entries is a load.
 Result<WriteStates> restore_around(const ReplayContext& context, const WriteSelection& selection);
 

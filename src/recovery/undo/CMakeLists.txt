@@ -1,1 +1,1 @@
-component(undo COLD DEPS base command sql)
+component(undo COLD DEPS base command sql LIBS dep_xxhash)

@@ -53,20 +53,6 @@ Result<> add_schema_checks(Workspace& workspace, const Plan& plan, Phases& phase
   return {};
 }
 
-// Omits the columns that later writes have changed in the last rows, because the application will change them again.
-Result<Columns> stable_columns(Workspace& workspace, const Object& table, const Columns& key) {
-  const auto always_same = [](const Column& column) { return "min(" + same_values({column}) + ")"; };
-  RQ_TRY(const auto same,
-         workspace.rows(
-             compose("SELECT $1 FROM $2 u, $3 t WHERE $4 AND ($5) IN (SELECT $5 FROM $2 u ORDER BY 1 DESC LIMIT 1000)",
-                     {list_of(table.columns, ", ", always_same), table.in(kPresent), table.in(kAfter),
-                      same_identity(table), column_list(key, "u.")})));
-  Columns stable;
-  for (std::size_t i = 0; i < table.columns.size(); ++i)
-    if (same[0][i] != "0") stable.push_back(table.columns[i]);
-  return stable.size() > table.key.size() ? stable : table.columns;
-}
-
 // Adds a condition for each of the table's last rows that have not changed since before the write.
 Result<> sample_rows(Workspace& workspace, const Object& table, Strings& samples) {
   const Columns key = table.rowid.empty() ? table.key : Columns{{.name = table.rowid}};

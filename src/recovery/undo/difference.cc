@@ -36,10 +36,10 @@ Result<TableChange> create_staging(Workspace& workspace, const Object& before, c
 Result<std::int64_t> copy_rows(Workspace& workspace, const StagedRows& rows, const char* state,
                                const std::string& condition, std::int64_t first) {
   const Object& table = rows.table;
-  RQ_CHECK(workspace.run(
-      compose("INSERT INTO $1 SELECT $2 + row_number() OVER (), 0, NULL, NULL, NULL, $3$4$5 FROM $6 u WHERE $7",
-              {rows.name, std::to_string(first - 1), table.rowid.empty() ? "" : "u." + table.rowid + ", ",
-               table.key.empty() ? "NULL, " : "", column_list(table.columns, "u."), table.in(state), condition})));
+  RQ_CHECK(workspace.run(compose(
+      "INSERT INTO $1 SELECT $2 + row_number() OVER (), 0, NULL, NULL, NULL, NULL, NULL, $3$4$5 FROM $6 u WHERE $7",
+      {rows.name, std::to_string(first - 1), table.rowid.empty() ? "" : "u." + table.rowid + ", ",
+       table.key.empty() ? "NULL, " : "", column_list(table.columns, "u."), table.in(state), condition})));
   return workspace.number("SELECT changes()");
 }
 
@@ -175,6 +175,19 @@ Result<> discard_key_with_nulls(Workspace& workspace, Object& table) {
                                   {table.in(kBefore), table.in(kAfter), list_of(table.key, " OR ", is_null)})));
   if (nulls != 0) table.key.clear();
   return {};
+}
+
+Result<Columns> stable_columns(Workspace& workspace, const Object& table, const Columns& key) {
+  const auto always_same = [](const Column& column) { return "min(" + same_values({column}) + ")"; };
+  RQ_TRY(const auto same,
+         workspace.rows(
+             compose("SELECT $1 FROM $2 u, $3 t WHERE $4 AND ($5) IN (SELECT $5 FROM $2 u ORDER BY 1 DESC LIMIT 1000)",
+                     {list_of(table.columns, ", ", always_same), table.in(kPresent), table.in(kAfter),
+                      same_identity(table), column_list(key, "u.")})));
+  Columns stable;
+  for (std::size_t i = 0; i < table.columns.size(); ++i)
+    if (same[0][i] != "0") stable.push_back(table.columns[i]);
+  return stable.size() > table.key.size() ? stable : table.columns;
 }
 
 Result<bool> contents_differ(Workspace& workspace, const Object& table) {

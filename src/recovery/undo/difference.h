@@ -22,6 +22,9 @@ struct TableChange {
 // Whether the write changed the contents of a table that has the same definition before and after it.
 Result<bool> contents_differ(Workspace& workspace, const Object& table);
 
+// Omits the columns that later writes have changed in the last rows, because the application will change them again.
+Result<Columns> stable_columns(Workspace& workspace, const Object& table, const Columns& key);
+
 // The primary key of a table with rowids may contain NULL, and then does not identify a row.
 Result<> discard_key_with_nulls(Workspace& workspace, Object& table);
 

@@ -237,9 +237,21 @@ struct Twins {
   bool expect_equal_after_undo(Generator& generator, const std::string& meanwhile) {
     const Report report = expect_report(db, {.skip_conflicts = generator.pick({"skip", "fail"}) == "skip"});
     keep(meanwhile);
-    EXPECT_EQ(db.run(db.script), "");
+    std::string error = db.run(db.script);
+    // The script cannot tell an update of a table's last rows from their replacement, but the next plan can.
+    if (suspects_reused_key(error + db.printed)) {
+      expect_report(db, {.skip_conflicts = true});
+      error = db.run(db.script);
+    }
+    EXPECT_EQ(error, "");
     EXPECT_EQ(db.dump(TestDatabase::Rowids::Ignored), expected.dump(TestDatabase::Rowids::Ignored));
     return report.has_script;
+  }
+
+  bool suspects_reused_key(const std::string& output) {
+    return !db.rows("SELECT 1 FROM sqlite_schema WHERE sql GLOB '*(k INTEGER PRIMARY KEY,*' AND " +
+                    quoted_text(output) + " GLOB '*' || name || ' (k=1*): may have been replaced*'")
+                .empty();
   }
 
   TestDatabase db{""}, expected{""};

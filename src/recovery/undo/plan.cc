@@ -187,8 +187,10 @@ const Object* Plan::resulting(std::string_view name) const {
 }
 
 Result<Plan> read_schemas(Workspace& workspace, const Options& options) {
-  Plan plan{
-      .skipped = options.skip_tables, .skips_conflicts = options.skip_conflicts, .has_runs = !options.runs.empty()};
+  Plan plan{.skipped = options.skip_tables,
+            .skips_conflicts = options.skip_conflicts,
+            .trusts_keys = options.trust_keys,
+            .has_runs = !options.runs.empty()};
   RQ_TRY(plan.before, read_schema(workspace, kBefore));
   RQ_TRY(plan.after, read_schema(workspace, kAfter));
   for (const Schema* const schema : {&plan.before, &plan.after})

@@ -14,7 +14,7 @@ inline constexpr const char* kChangedInRange =
 struct Plan {
   Schema before, after, present;
   Strings skipped;  // tables
-  bool skips_conflicts = false;
+  bool skips_conflicts = false, trusts_keys = false;
   bool has_runs = false;  // the states before and after also differ by writes that must be kept
   // The script drops and creates these. They include the triggers of the changed tables, so that none fires.
   Schema drop, create;

@@ -65,7 +65,8 @@ class Rehearsal {
                                    {step.rows->label(), step.rows->name, step.sql, step.already_undone})));
     for (const Strings& row : rows) {
       const std::string& problem = step.is_check() ? step.problem : change->grouped.at(std::stoll(row[0]));
-      if (change->drops)
+      if (reported_.contains({change, row[0]}) && !step.is_check()) continue;
+      if (change->drops && !step.omits_only_columns)
         return refuse(compose("it created or altered table $1, which has a conflict in row ($2): $3",
                               {change->summary.name, row[1], problem}));
       if (!reported_.emplace(change, row[0]).second) continue;

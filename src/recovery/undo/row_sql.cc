@@ -21,6 +21,12 @@ Columns writable_columns(const Object& table) {
   return columns;
 }
 
+Columns key_in_table_order(const Object& table) {
+  Columns columns = table.columns;
+  std::erase_if(columns, [&](const Column& column) { return find_column(table.key, column.name) == nullptr; });
+  return columns;
+}
+
 std::string declarations(const Columns& columns) {
   return list_of(columns, ", ", [](const Column& column) {
     return quoted_name(column.name) + " " + column.affinity +
@@ -59,6 +65,12 @@ std::string is_absent(const Object& table, const char* state) {
                   same_values(writable_columns(table))});
 }
 
+std::string inserted_since(const Object& table, const std::string& alias, std::string_view run) {
+  if (table.key.empty() || !table.module.empty()) return "1";
+  return compose("rq_inserted_after($1, $2) >= $3",
+                 {quoted_text(table.name), column_list(key_in_table_order(table), alias + "."), run});
+}
+
 std::string fingerprint(std::span<const Column> columns, std::string_view alias) {
   constexpr std::size_t kArgumentsMax = 100;
   std::string out = "concat_ws(','";
@@ -72,7 +84,8 @@ std::string fingerprint(std::span<const Column> columns, std::string_view alias)
 }
 
 Columns StagedRows::all_columns() const {
-  Columns all{{.name = "rq_update"}, {.name = "rq_changed"}, {.name = "rq_complete"}, {.name = "rq_group"}};
+  Columns all{{.name = "rq_update"},   {.name = "rq_changed"}, {.name = "rq_complete"},
+              {.name = "rq_replaced"}, {.name = "rq_hash"},    {.name = "rq_group"}};
   if (!table.rowid.empty()) all.push_back({.name = "rq_rowid", .affinity = "INT"});
   if (table.key.empty()) all.push_back({.name = "rq_copies"});
   all.insert(all.end(), table.columns.begin(), table.columns.end());

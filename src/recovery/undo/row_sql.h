@@ -12,6 +12,7 @@ namespace rq::undo {
 
 std::string column_list(const Columns& columns, std::string_view prefix = {});
 Columns writable_columns(const Object& table);
+Columns key_in_table_order(const Object& table);
 std::string declarations(const Columns& columns);  // without constraints
 std::string key_list(const Object& table);         // with the collations of the primary key
 
@@ -21,6 +22,8 @@ std::string same_values(const Columns& columns, std::string_view t = "t", std::s
 std::string same_identity(const Object& table, std::string_view t = "t");
 // Whether the state lacks the row u of another state.
 std::string is_absent(const Object& table, const char* state);
+// Whether the trace allows that a row has got its key after that run. It sees only the keys of ordinary tables.
+std::string inserted_since(const Object& table, const std::string& alias, std::string_view run);
 // Text that is equal for rows with the same values.
 std::string fingerprint(std::span<const Column> columns, std::string_view alias);
 
@@ -30,6 +33,8 @@ std::string fingerprint(std::span<const Column> columns, std::string_view alias)
 //   rq_changed   NULL for a whole row. Otherwise only the key and the columns at these positions, such as ",1,4,", are
 //                in the script, and it takes the others from the present row
 //   rq_complete  1 once it has done so
+//   rq_replaced  1 if another row has taken its key; never so in the script
+//   rq_hash      of the whole present row, if the application reuses keys
 //   rq_group     see groups.cc; NULL if no other change depends on this one
 //   rq_rowid     if the table has Object::rowid
 //   rq_copies    if the table has no key: for a deleted row, how many identical rows the write left

@@ -32,6 +32,12 @@ void parse_module(Object& table) {
   }
 }
 
+bool has_autoincrement(const Object& table) {
+  for (sql::TokenCursor cursor(table.sql); !cursor.at_end(); cursor.advance())
+    if (cursor.take("autoincrement")) return true;
+  return false;
+}
+
 Storage storage_of_virtual(const Object& table) {
   if (is_one_of(table.module, {"fts5vocab", "fts4aux", "fts3tokenize", "dbstat"})) return Storage::None;
   if (is_one_of(table.module, {"fts3", "rtree", "rtree_i32", "geopoly"})) return Storage::Rows;
@@ -55,6 +61,7 @@ class TableReader {
     for (const Strings& column : columns) add(column[0]);
     if (table_.module == "fts4" && table_.arguments.contains("languageid")) add(table_.argument("languageid"));
     table_.key = {table_.columns.front()};
+    table_.reuses_keys = true;
     return {};
   }
 
@@ -94,11 +101,13 @@ class TableReader {
     RQ_TRY(const auto parts, query("SELECT x.name, x.coll, x.key FROM pragma_index_list($1, $2) i, "
                                    "pragma_index_xinfo(i.name, $2) x WHERE origin = 'pk' AND (x.key OR x.cid = -1)"));
     const bool separate_rowid = table_.key.empty() || (!parts.empty() && parts.back()[2] == "0");
+    table_.reuses_keys = !separate_rowid && parts.empty() && !has_autoincrement(table_);
     if (!parts.empty()) table_.key.clear();
     for (const Strings& part : parts)
       if (part[2] != "0") table_.key.emplace_back(*find_column(table_.columns, part[0])).collation = part[1];
     for (const char* const name : {"oid", "_rowid_", "rowid"})
       if (separate_rowid && find_column(table_.columns, name) == nullptr) table_.rowid = name;
+    table_.hides_rowid = separate_rowid && table_.rowid.empty();
     return {};
   }
 

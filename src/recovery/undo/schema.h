@@ -34,9 +34,11 @@ enum class Storage : std::uint8_t {
 struct Object {
   std::string type, name, owner, sql;  // as in sqlite_schema
   Storage storage = Storage::None;
-  Columns columns;    // without the generated ones that no foreign key can use
-  Columns key;        // with the collations of the primary key; empty: there is none
-  std::string rowid;  // a name for the rowid, if it exists and is not the key
+  Columns columns;           // without the generated ones that no foreign key can use
+  Columns key;               // with the collations of the primary key; empty: there is none
+  std::string rowid;         // a name for the rowid, if it exists and is not the key
+  bool hides_rowid = false;  // it has such a rowid, but columns have all its names
+  bool reuses_keys = false;  // SQLite assigns the key, and may assign that of a deleted row again
   std::vector<ForeignKey> foreign_keys;
   std::map<std::string, Columns> unique_keys;  // by index, with its collations; not partial or on expressions
   // Of a virtual table:

@@ -86,6 +86,7 @@ Result<Steps> make_steps(Workspace& workspace, const Plan& plan, Report& report)
   for (const TableChange& change : plan.tables) {
     const TableSummary& summary = change.summary;
     add_row_preconditions(change, phases.row_checks);
+    RQ_CHECK(add_replacement_checks(workspace, plan, change, phases));
     add_merge_steps(workspace, change, phases, report);
     if (change.keeps_table() && summary.inserted + summary.updated > 0) add_removal(change.new_rows, phases.rows);
     if (summary.deleted + summary.updated > 0 || change.restores_columns) add_restoration(change, phases);

@@ -18,6 +18,7 @@ struct Step {
   std::string changes = {};          // how many rows the statement must change, if no check would notice its failure
   std::string already_undone = "0";  // u fails the check, but is as before the write, so its group can be undone
   bool rehearsed = true;
+  bool omits_only_columns = false;  // u can be omitted although its table is created again
 
   bool is_check() const { return !problem.empty(); }
 };
@@ -38,6 +39,7 @@ Result<> add_database_checks(Workspace& workspace, const Plan& plan, Phases& pha
 Result<> add_foreign_key_checks(Workspace& workspace, const Plan& plan, Phases& phases);
 Result<> add_full_text_steps(Workspace& workspace, const Plan& plan, Phases& phases);
 Result<> add_counter_steps(Workspace& workspace, const Plan& plan, Phases& phases, Report& report);
+Result<> add_replacement_checks(Workspace& workspace, const Plan& plan, const TableChange& change, Phases& phases);
 void add_merge_steps(Workspace& workspace, const TableChange& change, Phases& phases, Report& report);
 void add_skip_steps(const Plan& plan, Phases& phases, const Report& report);
 

@@ -1,6 +1,7 @@
 // For tests: a database in SQLite itself, without any of the server's code, and the undo of one of its writes.
 #pragma once
 
+#include <engine.h>
 #include <gtest/gtest.h>
 #include <openssl/sha.h>
 #include <sqlite3.h>
@@ -15,7 +16,7 @@
 #include <vector>
 
 #include "base/hex.h"
-#include "undo/undo.h"
+#include "undo/range.h"
 
 namespace rq::undo {
 
@@ -25,6 +26,8 @@ class TestDatabase {
     EXPECT_NE(::mkdtemp(dir_.data()), nullptr);
     sqlite3_open(":memory:", &db_);
     sqlite3_create_function(db_, "sha256", 1, SQLITE_UTF8, nullptr, sha256, nullptr, nullptr);
+    sqlite3_preupdate_hook(db_, changing, &trace);
+    rq_make_hook_passive(db_, 1);
     must("PRAGMA foreign_keys=ON; " + setup + "; PRAGMA user_version=0");
   }
   TestDatabase(const TestDatabase&) = delete;
@@ -41,7 +44,7 @@ class TestDatabase {
     for (const char c : sql + ";") {
       statement += c;
       if (c != ';' || sqlite3_complete(statement.c_str()) == 0) continue;
-      if (sqlite3_exec(db_, statement.c_str(), nullptr, nullptr, nullptr) != SQLITE_OK && error.empty())
+      if (sqlite3_exec(db_, statement.c_str(), print, &printed, nullptr) != SQLITE_OK && error.empty())
         error = sqlite3_errmsg(db_);
       statement.clear();
     }
@@ -52,7 +55,8 @@ class TestDatabase {
   // Runs the write that undo() reverses.
   std::string write(const std::string& sql) {
     before_ = image();
-    std::string error = run(sql);
+    trace = {};
+    std::string error = run_traced(sql);
     after_ = image();
     return error;
   }
@@ -62,19 +66,26 @@ class TestDatabase {
     const std::string before = image();
     if (runs_.empty()) before_ = before;
     runs_ = dir_ + "/";
-    run(sql);
+    Range range({.runs = runs_, .trace = &trace});
+    RQ_CHECK(range.begin_run(save("before", before)));
+    run_traced(sql);
     after_ = image();
-    return add_run({.before = save("before", before), .after = save("after", after_), .runs = runs_});
+    return range.end_run(save("after", after_));
   }
 
-  Result<Report> undo(Options options = {}) {
+  Options with_states(Options options) {
     options.runs = runs_;
+    options.trace = &trace;
     options.before = save("before", before_);
     options.after = save("after", after_);
     options.present = save("present", image());
     options.foreign_keys = true;
+    return options;
+  }
+
+  Result<Report> undo(const Options& options = {}) {
     script.clear();
-    return reverse(options, [this](std::string_view piece) {
+    return reverse(with_states(options), [this](std::string_view piece) {
       script += piece;
       return Result<>();
     });
@@ -113,9 +124,28 @@ class TestDatabase {
     return text;
   }
 
-  std::string script;  // of the last undo()
+  std::string script;   // of the last undo()
+  std::string printed;  // the first column of all rows that run() has got
+  Trace trace;
 
  private:
+  std::string run_traced(const std::string& sql) {
+    trace.begin_run();
+    std::string error = run(sql);
+    trace.end_run();
+    return error;
+  }
+
+  static int print(void* text, int /*count*/, char** values, char** /*names*/) {
+    static_cast<std::string*>(text)->append(values[0] == nullptr ? "" : values[0]) += '\n';
+    return 0;
+  }
+
+  static void changing(void* observer, sqlite3* db, int operation, const char* schema, const char* table,
+                       sqlite3_int64 old_rowid, sqlite3_int64 new_rowid) {
+    static_cast<Trace*>(observer)->changing({db, operation, schema, table, old_rowid, new_rowid});
+  }
+
   static void sha256(sqlite3_context* context, int /*count*/, sqlite3_value** values) {
     std::array<unsigned char, SHA256_DIGEST_LENGTH> hash{};
     const unsigned char* const text = sqlite3_value_text(values[0]);

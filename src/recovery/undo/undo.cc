@@ -13,6 +13,8 @@ Result<Report> plan_and_write(const Options& options, const Sink& sink) {
   RQ_CHECK(workspace.open(options));
   Report report;
   RQ_TRY(Plan plan, make_plan(workspace, options, report));
+  if (options.trace->has_gap() && !options.trust_keys)
+    report.notes.emplace_back("some later writes could not be replayed, so a change of any column is a conflict");
   RQ_CHECK(assign_groups(workspace, plan));
   RQ_TRY(const Steps steps, make_steps(workspace, plan, report));
   RQ_CHECK(rehearse(workspace, plan, steps, report));
@@ -33,6 +35,20 @@ Result<Report> reverse(const Options& options, const Sink& sink) {
   Result<Report> report = plan_and_write(options, sink);
   if (report || report.error().code != Errc::Sql) return report;
   return refuse("a trial on a copy of the database failed: " + report.error().text());
+}
+
+Result<> check_same_rows(Options options) {
+  options.present = options.before;
+  Workspace workspace;
+  RQ_CHECK(workspace.open(options));
+  RQ_TRY(const Plan plan, read_schemas(workspace, options));
+  for (const Object& table : plan.before.objects) {
+    if (table.storage != Storage::Rows || plan.skips(table.name)) continue;
+    RQ_TRY(const bool differ, plan.after.has_same(table) ? contents_differ(workspace, table) : true);
+    if (differ)
+      return refuse("requests that share a log entry write other rows of " + table.name + " when they run separately");
+  }
+  return {};
 }
 
 }  // namespace rq::undo

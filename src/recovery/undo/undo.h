@@ -16,17 +16,20 @@
 
 #include "base/result.h"
 #include "sql/connection.h"
+#include "undo/trace.h"
 
 namespace rq::undo {
 
 struct Options {
   std::string before, after, present;  // paths
-  std::string runs;                    // of add_run(); empty: all changes from `before` to `after` are reversed
+  std::string runs;                    // of a Range; empty: all changes from `before` to `after` are reversed
   std::string title;                   // one line, for the first comment of the script
   std::vector<std::string> skip_tables;
   bool skip_conflicts = false;                             // omit the rows in conflict instead of the whole script
+  bool trust_keys = false;                                 // rows with the same key are the same row
   bool foreign_keys = false, case_sensitive_like = false;  // the cluster's settings
   const sql::Cancellation* cancellation = nullptr;
+  Trace* trace = nullptr;  // required: of all writes from `before` to `present`
 };
 
 // What the write did to the rows of a table, and how many of them a later write prevents from being reversed.
@@ -34,6 +37,8 @@ struct TableSummary {
   std::string name;
   std::int64_t inserted = 0, updated = 0, deleted = 0, conflicts = 0;
 };
+
+inline constexpr const char* kMayBeReplaced = "may have been replaced by a new row with this key";
 
 struct Conflict {
   std::string table, row, reason;  // `row` is its key, such as "id=7"
@@ -50,9 +55,7 @@ struct Report {
 using Sink = std::function<Result<>(std::string_view)>;  // receives the script in pieces
 Result<Report> reverse(const Options& options, const Sink& sink);
 
-// For a range that is interrupted by writes that must be kept. Call it for each run of consecutive writes, in order,
-// with the states around that run, which it does not modify. It collects the changed rows in two files whose paths
-// begin with Options::runs. Then call reverse() with the states around the whole range.
-Result<> add_run(Options options);
+// Refuses unless the states `before` and `after`, which it only reads, have the same rows.
+Result<> check_same_rows(Options options);
 
 }  // namespace rq::undo

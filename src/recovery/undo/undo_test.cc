@@ -147,6 +147,28 @@ TEST(Undo, ARangeRestoresWhatOtherWritesStoredWithinIt) {
   EXPECT_EQ(db.rows("SELECT v FROM orders ORDER BY id"), (Strings{"6", "6", "5"}));
 }
 
+TEST(Undo, ARangeIncludesChangesThatTheTraceCannotLocate) {
+  for (const char* const shape : {"(k INTEGER PRIMARY KEY, v)", "(k TEXT PRIMARY KEY, v) WITHOUT ROWID",
+                                  "(k PRIMARY KEY, v, rowid, oid, _rowid_)"}) {
+    for (const char* const write : {"UPDATE t SET v = 0", "DELETE FROM t", "DROP TABLE t; CREATE TABLE t$1"}) {
+      TestDatabase db(compose("CREATE TABLE t$1; INSERT INTO t(k, v) VALUES(7, 1), (8, 2)", {shape}));
+      const std::string earlier = db.dump();
+      ASSERT_TRUE(db.write_in_range(compose(write, {shape})));
+      ASSERT_EQ(obstacles(db.undo()), "");
+      db.must(db.script);
+      EXPECT_EQ(db.dump(), earlier) << shape << write;
+    }
+  }
+}
+
+TEST(Undo, ComparesTheRowsOfTwoStates) {
+  TestDatabase db(kShop);
+  db.write("UPDATE orders SET v = 5; VACUUM");
+  EXPECT_TRUE(check_same_rows(db.with_states({})));
+  db.write("UPDATE orders SET v = 5.0 WHERE id = 2");
+  EXPECT_FALSE(check_same_rows(db.with_states({})));
+}
+
 TEST(Undo, RefusesARangeThatCannotBeSeparatedFromOtherWrites) {
   for (const Strings& writes :
        std::vector<Strings>{{"UPDATE orders SET v = 0", "UPDATE orders SET v = 6", "between them"},
@@ -211,6 +233,7 @@ TEST(Undo, IsAtomicWhicheverStatementFailsToMergeOrSkip) {
       "UPDATE orders SET v = 1 WHERE id = 1; UPDATE orders SET code = 'z' WHERE id = 2;"
       "INSERT INTO n(k, v) VALUES(3, 3); DELETE FROM n WHERE k = 1; UPDATE n SET v = 9";
   const std::string setup = std::string(kShop) +
+                            "INSERT INTO orders(v) VALUES(5), (5);"  // most rows stay, so no key seems to be reused
                             "CREATE TABLE n(k PRIMARY KEY, c, v); INSERT INTO n VALUES(1, 1, 1), (2, 2, 2);";
   const std::string write = "UPDATE orders SET v = 0; DELETE FROM items; ALTER TABLE n DROP c;";
   TestDatabase db(setup), expected(setup + "DELETE FROM items WHERE id = 1;" + later);

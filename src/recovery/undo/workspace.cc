@@ -38,12 +38,25 @@ Strings real_forms(double value) {
                            {std::to_string(std::llround(std::ldexp(value, -exponent))), std::to_string(exponent)})};
 }
 
+void call_inserted_after(sqlite3_context* context, int count, sqlite3_value** values) {
+  const auto* const table = count == 0 ? nullptr : reinterpret_cast<const char*>(sqlite3_value_text(values[0]));
+  if (table == nullptr) return sqlite3_result_error_nomem(context);
+  auto& trace = *static_cast<Trace*>(sqlite3_user_data(context));
+  sqlite3_result_int64(context, trace.inserted_after(table, {values + 1, values + count}));
+}
+
 }  // namespace
 
 Result<> Workspace::open(const Options& options) {
   RQ_TRY(connection_, sql::Connection::open(sql::Purpose::Writer, {.path = options.present, .cache_kib = 32 << 10}));
   connection_->additions().offer(sql::Additions::Offer::All);
   connection_->arm({.cancellation = options.cancellation});
+  RQ_ASSERT(options.trace != nullptr);
+  trace_ = options.trace;
+  const int code = sqlite3_create_function(connection_->handle(), "rq_inserted_after", -1,
+                                           SQLITE_UTF8 | SQLITE_DIRECTONLY, trace_, call_inserted_after, nullptr,
+                                           nullptr);
+  if (code != SQLITE_OK) return fail(connection_->error(code));
   if (options.case_sensitive_like) RQ_CHECK(run("PRAGMA case_sensitive_like=ON"));
   RQ_TRY(const std::int64_t utf16, number("SELECT encoding <> 'UTF-8' FROM pragma_encoding"));
   utf16_ = utf16 != 0;
@@ -51,8 +64,13 @@ Result<> Workspace::open(const Options& options) {
     if (!options.runs.empty())
       RQ_CHECK(run(compose("ATTACH $1 AS $2; PRAGMA $2.synchronous=OFF", {quoted_text(options.runs + state), state})));
   // No change of a state is ever committed, so nothing is synced.
-  return run(compose("ATTACH $1 AS $2; ATTACH $3 AS $4; BEGIN",
-                     {quoted_text(options.before), kBefore, quoted_text(options.after), kAfter}));
+  RQ_CHECK(run("BEGIN"));
+  RQ_CHECK(attach(kBefore, options.before));
+  return options.after.empty() ? Result<>() : attach(kAfter, options.after);
+}
+
+Result<> Workspace::attach(const char* state, const std::string& path) {
+  return run(compose("ATTACH $1 AS $2; SELECT count(*) FROM $2.sqlite_schema", {quoted_text(path), state}));
 }
 
 Result<> Workspace::run(const std::string& sql) { return connection_->run(sql.c_str()); }

@@ -24,7 +24,10 @@ using Strings = std::vector<std::string>;
 
 class Workspace {
  public:
+  // Without Options::after, that state must be attached later. SQL can call rq_inserted_after(TABLE, KEY...).
   Result<> open(const Options& options);
+  Result<> attach(const char* state, const std::string& path);  // later writes to the file are not visible
+  const Trace& trace() const { return *trace_; }
 
   Result<> run(const std::string& sql);
   Result<std::int64_t> number(const std::string& sql) { return connection_->number(sql.c_str()); }
@@ -38,6 +41,7 @@ class Workspace {
   Result<std::string> literal(sql::Statement& row, int column);
 
   std::unique_ptr<sql::Connection> connection_;
+  Trace* trace_ = nullptr;
   bool utf16_ = false;
 };
 

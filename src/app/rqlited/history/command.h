@@ -24,7 +24,7 @@ struct HistoryFlags {
   bool names_database = false;
   bool json = false, unproven = false, each_entry = false, extensions_trust = false;
   std::string user, skip_tables;
-  bool full = false, skip_conflicts = false;
+  bool full = false, skip_conflicts = false, trust_keys = false;
   std::uint64_t index = 0, request = 0;  // 0: not given
   history::TimelineId timeline;
   std::optional<history::Point> at, from, to;

@@ -38,7 +38,7 @@ constexpr std::array kSubcommands = {
     Subcommand{"undo", " {-index N | -from POINT [-to POINT] [-match REGEX] [-user NAME]} [-o FILE]",
                "Write the SQL that reverses one write, or a range, and keeps all others", " ",
                " timeline json o index from to match user request skip-conflicts skip-tables unproven extensions-path "
-               "extensions-trust ",
+               "extensions-trust trust-keys ",
                history_undo},
     Subcommand{"restore", " -at POINT -o FILE", "Write a past state to a new SQLite file", " at o ",
                " timeline json unproven extensions-path extensions-trust ", history_restore},
@@ -106,6 +106,7 @@ void declare(const Subcommand& subcommand, config::FlagSet& flags, HistoryFlags&
   number("index", out.index, "Log index of the write, as `rqlited history log` shows it");
   number("request", out.request, "Which request of that log entry to undo, from 1; by default all");
   boolean("skip-conflicts", out.skip_conflicts, "Leave the rows that conflict with later writes, and undo the rest");
+  boolean("trust-keys", out.trust_keys, "Treat rows with the same key as the same row, even if it may be reused");
   text("skip-tables", out.skip_tables, "Comma-separated tables to leave as they are, such as an audit log");
   text("when", out.when, "A query that returns one number, such as SELECT count(*) < 100 FROM orders");
   boolean("each-entry", out.each_entry, "Run the query after every entry; finds what is true for less than a second");

@@ -10,7 +10,7 @@
 #include "executor/settings.h"
 #include "history/write_states.h"
 #include "restore/history_json.h"
-#include "undo/undo.h"
+#include "undo/range.h"
 
 namespace rq::app {
 namespace {
@@ -98,6 +98,8 @@ std::string report_text(const undo::Report& report, const history::Mark& present
     if (count > kListedMax)
       add("conflict: " + std::to_string(count - kListedMax) + " more rows of " + table.name + "; -json lists all");
   }
+  if (std::ranges::count(report.conflicts, undo::kMayBeReplaced, &undo::Conflict::reason) > 0)
+    add("note: if your application never gives a key to a different row, add -trust-keys");
   for (const std::string& note : report.notes) add("note: " + note);
   return text + "Checked against the later writes up to " + describe(present) + ".";
 }
@@ -137,7 +139,8 @@ class UndoCommand final : private sql::Cancellation {
     if (!flags_.output.empty()) {
       RQ_TRY(path, command_.output_path());
     }
-    RQ_TRY(const history::ReplayContext context, command_.replay_context(path.parent_path().string()));
+    RQ_TRY(history::ReplayContext context, command_.replay_context(path.parent_path().string()));
+    context.row_observer = &trace_;
     RQ_CHECK(restore_states(context));
     if (!flags_.json) RQ_CHECK(command_.print(requests_.text()));
     const std::string script = context.dir + "/undo.sql";
@@ -155,6 +158,15 @@ class UndoCommand final : private sql::Cancellation {
 
  private:
   bool canceled() const override { return command_.canceled().load(std::memory_order_relaxed); }
+
+  undo::Options with_flags(undo::Options options) {
+    options.skip_tables = config::split_list(flags_.skip_tables);
+    options.skip_conflicts = flags_.skip_conflicts;
+    options.trust_keys = flags_.trust_keys;
+    options.cancellation = this;
+    options.trace = &trace_;
+    return options;
+  }
 
   // As in `history log`, a range includes the entries at both its points.
   Result<std::pair<Index, Index>> entries_in(const history::Timeline& timeline) const {
@@ -175,16 +187,19 @@ class UndoCommand final : private sql::Cancellation {
     RQ_TRY(const restore::Located present, command_.locate(history::Point()));
     present_ = present.mark;
     runs_ = context.dir + "/";
-    const auto add_run = [this](const std::string& before, const std::string& after) {
-      return undo::add_run({.before = before,
-                            .after = after,
-                            .runs = runs_,
-                            .skip_tables = config::split_list(flags_.skip_tables),
-                            .cancellation = this});
+    undo::Range range(with_flags({.runs = runs_}));
+    const auto check_same_rows = [this](const std::string& forked, const std::string& proven) {
+      return undo::check_same_rows(with_flags({.before = forked, .after = proven}));
     };
-    RQ_TRY(states_,
-           history::restore_around(context, {timeline, entries.first, entries.second, present.timeline, present_.index,
-                                             std::bind_front(&UndoneRequests::select, &requests_), add_run}));
+    const auto reached = [&](const history::RunBoundary& boundary) {
+      boundary.is_start ? trace_.begin_run() : trace_.end_run();
+      if (boundary.runs == 1) return Result<>();
+      return boundary.is_start ? range.begin_run(boundary.state) : range.end_run(boundary.state);
+    };
+    RQ_TRY(states_, history::restore_around(
+                        context, {timeline, entries.first, entries.second, present.timeline, present_.index,
+                                  std::bind_front(&UndoneRequests::select, &requests_), reached, check_same_rows}));
+    if (states_.has_gap) trace_.note_gap();
     if (states_.runs == 0) return fail(Errc::BadRequest, requests_.why_none());
     const Index index = requests_.last.index;
     RQ_CHECK(command_.reader.resolve(timeline, history::Point::at(index)));  // fails if another timeline disputes it
@@ -202,11 +217,8 @@ class UndoCommand final : private sql::Cancellation {
         .runs = states_.runs > 1 ? runs_ : "",
         .title = "Undoes " + (flags_.request == 0 ? "" : "request " + std::to_string(flags_.request) + " of ") +
                  requests_.entries() + " in database " + (flags_.database.empty() ? "main" : flags_.database) + ".",
-        .skip_tables = config::split_list(flags_.skip_tables),
-        .skip_conflicts = flags_.skip_conflicts,
         .foreign_keys = executor::foreign_keys(states_.settings),
-        .case_sensitive_like = executor::case_sensitive_like(states_.settings),
-        .cancellation = this};
+        .case_sensitive_like = executor::case_sensitive_like(states_.settings)};
     RQ_TRY(const std::unique_ptr<io::File> file, command_.disk.open(path, io::OpenMode::CreateNew));
     std::error_code ignored;  // some file systems have no modes
     std::filesystem::permissions(path, std::filesystem::perms::owner_read | std::filesystem::perms::owner_write,
@@ -214,7 +226,7 @@ class UndoCommand final : private sql::Cancellation {
     const auto append = [&](std::string_view piece) {
       return file->write_at(std::exchange(bytes_, bytes_ + piece.size()), piece);
     };
-    RQ_TRY(undo::Report report, undo::reverse(options, append));
+    RQ_TRY(undo::Report report, undo::reverse(with_flags(options), append));
     RQ_CHECK(file->sync());
     return report;
   }
@@ -241,6 +253,7 @@ class UndoCommand final : private sql::Cancellation {
   const HistoryFlags& flags_;
   UndoneRequests requests_{flags_};
   std::string runs_;  // see undo::Options
+  undo::Trace trace_;
   history::WriteStates states_;
   history::Mark present_;
   std::uint64_t bytes_ = 0;  // of the script

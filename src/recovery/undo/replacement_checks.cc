@@ -1,0 +1,118 @@
+// The script writes single columns into the present row that has a key. These checks find a different row under that
+// key: by the trace up to the present state, and by hashes of rows from then until the script runs.
+#include <algorithm>
+
+#include "undo/steps.h"
+
+namespace rq::undo {
+namespace {
+
+constexpr const char* kWitnessRows = "50";
+constexpr std::size_t kHashedColumnsMax = 500;
+
+// Of the row t.
+std::string short_hash(Columns columns) {
+  columns.resize(std::min(columns.size(), kHashedColumnsMax));
+  const auto start = [](const Column& one) {
+    return ", quote(substr(CAST(t." + quoted_name(one.name) + " AS BLOB), 1, 1000))";
+  };
+  return "substr(sha256(concat(''" + list_of(columns, "", start) + ")), 1, 16)";
+}
+
+// The trace has the rows of a renamed table under its earlier name.
+Result<bool> may_be_another_table(Workspace& workspace, const Plan& plan, const Object& table) {
+  RQ_TRY(const auto names, workspace.rows("SELECT name FROM main.sqlite_schema"));
+  const auto is_gone = [&](const std::string& name) {
+    return !name.starts_with("sqlite_") && std::ranges::count(names, Strings{name}) == 0;
+  };
+  if (std::ranges::none_of(workspace.trace().tables_with_new_keys(), is_gone) &&
+      std::ranges::none_of(plan.after.objects, is_gone, &Object::owner))
+    return false;
+  RQ_TRY(const auto same_root,
+         workspace.rows(
+             compose("SELECT 1 FROM $1.sqlite_schema JOIN $2.sqlite_schema USING (name, rootpage) WHERE name = $3",
+                     {kAfter, kPresent, quoted_text(table.name)})));
+  return same_root.empty();
+}
+
+// A row that is identical to what the writes left counts as the same one. That says too little without a dropped
+// column, unless the whole table was loaded again. Returns whether the application has been seen to reuse a key.
+Result<bool> mark_replaced_rows(Workspace& workspace, const Plan& plan, const TableChange& change,
+                                const Object& table) {
+  const std::string versions = compose("$1 t, $2 n WHERE $3 AND $4",
+                                       {table.in(kPresent), table.in(plan.has_runs ? kRangeAfter : kAfter),
+                                        same_identity(table), same_identity(table, "n")});
+  const std::string is_new = inserted_since(table, "t", plan.has_runs ? "n.rq_run" : "1");
+  const std::string differs = "NOT " + same_values(writable_columns(table), "t", "n");
+  const auto mark = [&](const std::string& condition) -> Result<std::int64_t> {
+    RQ_CHECK(workspace.run(
+        compose("UPDATE $1 AS u SET rq_replaced = 1 WHERE rq_changed NOT NULL AND EXISTS (SELECT 1 FROM $2 AND $3)",
+                {change.old_rows.name, versions, condition})));
+    return workspace.number("SELECT changes()");
+  };
+  RQ_TRY(const bool was_exchanged, may_be_another_table(workspace, plan, table));
+  if (was_exchanged || workspace.trace().has_gap()) RQ_CHECK(mark(differs));
+  const std::string has_older_rows = compose("EXISTS (SELECT 1 FROM $1 t WHERE NOT $2)", {table.in(kPresent), is_new});
+  RQ_TRY(const std::int64_t replaced,
+         mark(compose("$1 AND ($2 OR $3)", {is_new, differs, change.restores_columns ? has_older_rows : "0"})));
+  return replaced > 0;
+}
+
+// Omits the columns that the application keeps updating, if the others tell the last rows apart without their keys.
+Result<Columns> witness_columns(Workspace& workspace, const Object& table) {
+  RQ_TRY(Columns stable, stable_columns(workspace, table, table.key));
+  std::erase_if(stable, [&](const Column& column) { return find_column(table.key, column.name) != nullptr; });
+  RQ_TRY(const std::int64_t are_distinct,
+         workspace.number(compose(
+             "SELECT count(DISTINCT h) = max(count(*), 2) FROM (SELECT $1 AS h FROM $2 t ORDER BY $3 DESC LIMIT $4)",
+             {short_hash(stable), table.in(kPresent), column_list(table.key, "t."), kWitnessRows})));
+  return are_distinct != 0 ? stable : table.columns;
+}
+
+// SQLite gives a new row the key after the highest one. So a row that is still there shows that no key up to its own
+// has been assigned again. If half of the last rows have changed, though, an identical one may be a coincidence.
+// Returns the condition that u has no such witness.
+Result<std::string> lacks_witness(Workspace& workspace, const StagedRows& rows, const Object& table) {
+  RQ_TRY(const Columns columns, witness_columns(workspace, table));
+  const std::string hash = short_hash(columns), key = quoted_name(table.key.front().name), present = table.in(kPresent);
+  std::string witnesses = "(NULL,NULL)";
+  RQ_CHECK(workspace.literal_rows(
+      compose("SELECT $1, $2 FROM $3 t WHERE $1 IN (SELECT $1 FROM $3 ORDER BY 1 DESC LIMIT $5) OR $1 IN (SELECT $1 "
+              "FROM $4 WHERE rq_changed NOT NULL ORDER BY 1 DESC LIMIT $5)",
+              {key, hash, present, rows.name, kWitnessRows}),
+      [&](std::string_view values) {
+        witnesses.append(",(").append(values) += ')';
+        return Result<>();
+      }));
+  const std::string unchanged = compose(
+      "SELECT iif($1 = w.column2, w.column1, NULL) AS k FROM (VALUES $2) w CROSS JOIN $3 t WHERE t.$4 = w.column1",
+      {hash, witnesses, present, key});
+  return compose("iif(u.$1 <= (SELECT max(k) FROM ($2) HAVING 2 * count(k) > count(*)) OR u.$1 IN ($2), 0, 1)",
+                 {key, unchanged});
+}
+
+}  // namespace
+
+Result<> add_replacement_checks(Workspace& workspace, const Plan& plan, const TableChange& change, Phases& phases) {
+  const StagedRows& rows = change.old_rows;
+  if (plan.trusts_keys || rows.table.key.empty() || (change.summary.updated == 0 && !change.restores_columns))
+    return {};
+  const Object& table = *plan.present.find(rows.table);
+  const std::string present_row = compose("$1 t WHERE $2", {table.in(kPresent), same_identity(table)});
+  Step check{
+      .sql = "rq_replaced", .problem = kMayBeReplaced, .rows = &rows, .omits_only_columns = change.restores_columns};
+  RQ_TRY(const bool application_reuses_keys, mark_replaced_rows(workspace, plan, change, table));
+  if (application_reuses_keys) {
+    const std::string hash = compose("(SELECT $1 FROM $2)", {short_hash(table.columns), present_row});
+    RQ_CHECK(workspace.run(compose("UPDATE $1 AS u SET rq_hash = $2 WHERE rq_changed NOT NULL", {rows.name, hash})));
+    check.sql += " OR rq_changed NOT NULL AND ifnull(rq_hash, '') <> " + hash;
+  } else if (table.reuses_keys) {
+    RQ_TRY(const std::string unproven, lacks_witness(workspace, rows, table));
+    check.sql += compose(" OR rq_changed NOT NULL AND $1 AND EXISTS (SELECT 1 FROM $2)", {unproven, present_row});
+  }
+  // A dropped column is checked before the later rows are staged. An omitted row then becomes one of those.
+  (change.restores_columns ? phases.preconditions : phases.row_checks).push_back(check);
+  return {};
+}
+
+}  // namespace rq::undo

@@ -1,0 +1,150 @@
+// A new row must never get the values of a deleted row whose key it has.
+#include "undo/test_database.h"
+
+namespace rq::undo {
+namespace {
+
+constexpr const char* kWrongUpdate = "UPDATE t SET v = 'new'";
+constexpr const char* kWrongDrop = "ALTER TABLE t DROP v";
+constexpr const char* kReuse = "DELETE FROM t WHERE k = 3; INSERT INTO t(name) VALUES('Di')";
+
+std::string people(std::string_view shape = "(k INTEGER PRIMARY KEY, $1)") {
+  return "CREATE TABLE t" + compose(shape, {"name, v DEFAULT 'new', logins DEFAULT 0"}) +
+         "; INSERT INTO t(k, name, v) VALUES(1, 'Ada', 'a'), (2, 'Bo', 'b'), (3, 'Cy', 'c');";
+}
+
+std::string values_in(TestDatabase& db) {
+  return db.rows("SELECT group_concat(name || '=' || v, ' ' ORDER BY name) FROM t").at(0).substr(1);
+}
+
+// Applies the rest.
+std::size_t skipped_conflicts(TestDatabase& db) {
+  const Result<Report> report = db.undo({.skip_conflicts = true});
+  EXPECT_TRUE(report) << report.error().text();
+  db.must(db.script);
+  return report.value_or(Report()).conflicts.size();
+}
+
+TEST(UndoReplacement, TheTraceFindsANewRowUnderAnyKindOfKey) {
+  for (const char* const shape : {"(k INTEGER PRIMARY KEY, $1)", "($1, k TEXT PRIMARY KEY)", "(k REAL PRIMARY KEY, $1)",
+                                  "(j DEFAULT x'01', g AS (1), $1, k, PRIMARY KEY(k, j)) WITHOUT ROWID"}) {
+    for (const char* const later :
+         {"DELETE FROM t WHERE k = 2; INSERT INTO T(k, name) VALUES(2, 'Di')",
+          "REPLACE INTO t(k, name) VALUES(2, 'Di')",
+          "INSERT INTO t(k, name) VALUES(9, 'Di'); UPDATE OR REPLACE t SET k = 2 WHERE k = 9"}) {
+      for (const char* const write : {kWrongUpdate, kWrongDrop}) {
+        SCOPED_TRACE(compose("$1; $2; $3", {shape, write, later}));
+        TestDatabase db((write == kWrongDrop ? "PRAGMA encoding='UTF-16le';" : "") + people(shape));
+        db.write(write);
+        db.must(compose("$1; UPDATE t SET logins = 1, k = k", {later}));
+        EXPECT_EQ(skipped_conflicts(db), 1U);
+        EXPECT_EQ(values_in(db), "Ada=a Cy=c Di=new");
+      }
+    }
+  }
+}
+
+TEST(UndoReplacement, TheScriptFindsAKeyThatSQLiteHasAssignedAgainSincePlanning) {
+  for (const char* const write : {kWrongUpdate, kWrongDrop}) {
+    for (const bool skip : {false, true}) {
+      TestDatabase db(people());
+      db.write(write);
+      ASSERT_TRUE(db.undo({.skip_conflicts = skip}));
+      db.must(kReuse);
+      const std::string error = db.run(db.script);
+      if (!skip || write == kWrongDrop) {
+        EXPECT_PRED_FORMAT2(testing::IsSubstring, "nothing was undone: t (k=3): may have been replaced", error);
+        EXPECT_EQ(skipped_conflicts(db), 1U);
+      }
+      EXPECT_EQ(values_in(db), "Ada=a Bo=b Di=new");
+    }
+  }
+}
+
+TEST(UndoReplacement, TheUsualUpdatesOfTheLastRowAreNoConflict) {
+  for (const auto& [shape, earlier] : {std::pair("(k INTEGER PRIMARY KEY AUTOINCREMENT, $1)", ""),
+                                       {"(k INTEGER PRIMARY KEY, $1)", "UPDATE t SET logins = 1 WHERE k = 1"}}) {
+    TestDatabase db(people(shape));
+    db.write(kWrongUpdate);
+    db.must(earlier);
+    ASSERT_TRUE(db.undo());
+    db.must("UPDATE t SET logins = 2;" + db.script);
+    EXPECT_EQ(values_in(db), "Ada=a Bo=b Cy=c");
+  }
+}
+
+TEST(UndoReplacement, WithoutACompleteTraceEachChangedRowIsAConflict) {
+  TestDatabase db(people());
+  db.write(kWrongUpdate);
+  db.must("UPDATE t SET logins = 1 WHERE k = 1");
+  db.trace.note_gap();
+  EXPECT_EQ(skipped_conflicts(db), 1U);
+  EXPECT_EQ(values_in(db), "Ada=new Bo=b Cy=c");
+}
+
+TEST(UndoReplacement, AnotherUndoReplacesNoRow) {
+  TestDatabase db(people("(k INTEGER PRIMARY KEY, $1, w)")),
+      other(people("(k INTEGER PRIMARY KEY, $1, w)") + kWrongDrop);
+  other.write("ALTER TABLE t DROP w");
+  ASSERT_TRUE(other.undo());
+  db.write(kWrongDrop);
+  db.must("ALTER TABLE t DROP w;" + other.script + "UPDATE t SET logins = 1;" + kReuse);
+  EXPECT_EQ(skipped_conflicts(db), 1U);
+  EXPECT_EQ(values_in(db), "Ada=a Bo=b Di=new");
+}
+
+TEST(UndoReplacement, InARangeOnlyAKeyThatIsReusedAfterItsRunIsAConflict) {
+  TestDatabase db(people());
+  ASSERT_TRUE(db.write_in_range("UPDATE t SET v = 'new' WHERE k = 3"));
+  db.must(compose("$1; INSERT INTO t(name, v) VALUES('E', 'e')", {kReuse}));
+  ASSERT_TRUE(db.write_in_range(kWrongUpdate));
+  db.must("UPDATE t SET name = 'Ed' WHERE k = 4");
+  EXPECT_EQ(skipped_conflicts(db), 1U);
+  EXPECT_EQ(values_in(db), "Ada=a Bo=b Di=new Ed=e");
+}
+
+TEST(UndoReplacement, ARangeDoesNotMergeTwoRowsWithOneKey) {
+  for (const char* const second : {"UPDATE t SET logins = 5", "DELETE FROM t WHERE k = 3"}) {
+    TestDatabase db(people());
+    ASSERT_TRUE(db.write_in_range(kWrongUpdate));
+    db.must(kReuse);
+    const Result<> added = db.write_in_range(second);
+    EXPECT_PRED_FORMAT2(testing::IsSubstring, "between them", added ? "" : added.error().text());
+  }
+}
+
+TEST(UndoReplacement, FindsNewRowsThatResembleTheOldOnes) {
+  const std::string plain = people();
+  const std::string exchange =
+      "CREATE TABLE s(k INTEGER PRIMARY KEY, name, v, logins); INSERT INTO s VALUES(1, 'X', 'new', 0);"
+      "DROP TABLE t; ALTER TABLE s RENAME TO t";
+  for (const Strings& one : std::vector<Strings>{
+           // setup, mistake, before planning, after planning, result
+           {plain, kWrongUpdate, "UPDATE t SET name = 'Al' WHERE k = 1", kReuse, "Al=a Bo=b Di=new"},
+           {plain, kWrongUpdate, "", "DELETE FROM t; INSERT INTO t(name) VALUES('X'), ('Y'), ('Cy')",
+            "Cy=c X=new Y=new"},
+           {plain, kWrongUpdate, kReuse, "REPLACE INTO t(k, name) VALUES(1, 'Ed')", "Bo=b Di=new Ed=new"},
+           {plain, kWrongDrop, "REPLACE INTO t(k, name) VALUES(3, 'Cy')", "", "Ada=a Bo=b Cy=new"},
+           {plain, kWrongUpdate, exchange, "", "X=new"},
+           {people("(k TEXT PRIMARY KEY COLLATE RTRIM, $1)"), kWrongUpdate,
+            "REPLACE INTO t(k, name) VALUES('3 ', 'Di')", "", "Ada=a Bo=b Di=new"}}) {
+    TestDatabase db(one[0]);
+    db.write(one[1]);
+    db.must(one[2]);
+    ASSERT_TRUE(db.undo({.skip_conflicts = true}));
+    db.must(one[3] + ";" + db.script);
+    EXPECT_EQ(values_in(db), one[4]) << one[2] << one[3];
+  }
+}
+
+TEST(UndoReplacement, TheOperatorCanDeclareThatKeysIdentifyRows) {
+  TestDatabase db(people());
+  db.write(kWrongDrop);
+  db.must("REPLACE INTO t VALUES(1, 'Ada', 1)");
+  ASSERT_TRUE(db.undo({.trust_keys = true}));
+  db.must("UPDATE t SET name = upper(name);" + db.script);
+  EXPECT_EQ(values_in(db), "ADA=a BO=b CY=c");
+}
+
+}  // namespace
+}  // namespace rq::undo

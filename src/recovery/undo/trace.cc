@@ -1,0 +1,114 @@
+#include "undo/trace.h"
+
+#include <engine.h>
+#include <xxhash.h>
+
+#include <algorithm>
+
+#include "base/assert.h"
+#include "base/letters.h"
+
+namespace rq::undo {
+namespace {
+
+constexpr std::size_t kPlacesMax = 1'000'000;           // of one table in one run
+constexpr const char* kScriptTable = "rq_undo_checks";  // exists while a script of script.h runs
+
+using Key = std::vector<sqlite3_value*>;
+
+// `read` is sqlite3_preupdate_old or sqlite3_preupdate_new. A value is null if there is no memory for it.
+Key key_in_hook(sqlite3* db, int (*read)(sqlite3*, int, sqlite3_value**)) {
+  Key key;
+  for (int i = 0, count = rq_changed_table(db).columns; i < count; ++i)
+    if (rq_is_in_primary_key(db, i) != 0 && read(db, i, &key.emplace_back()) != SQLITE_OK) key.back() = nullptr;
+  return key;
+}
+
+// The hook shows a whole REAL as the integer that SQLite stores for it, so both get the same hash.
+std::uint64_t hash_of(std::string_view table, std::span<sqlite3_value* const> key) {
+  std::uint64_t hash = XXH3_64bits(lower_case(table).data(), table.size());
+  for (sqlite3_value* const value : key) {
+    if (const int type = sqlite3_value_type(value); type == SQLITE_TEXT || type == SQLITE_BLOB) {
+      const void* const bytes = type == SQLITE_TEXT ? sqlite3_value_text(value) : sqlite3_value_blob(value);
+      hash = XXH3_64bits_withSeed(bytes, static_cast<std::size_t>(sqlite3_value_bytes(value)), hash);
+    } else {
+      const std::pair number(sqlite3_value_int64(value), sqlite3_value_double(value) + 0.0);
+      hash = XXH3_64bits_withSeed(&number, sizeof number, hash);
+    }
+  }
+  return hash;
+}
+
+}  // namespace
+
+void Trace::begin_run() {
+  RQ_ASSERT(!in_run_);
+  in_run_ = true;
+  ++runs_;
+  cleared_ = false;
+  touched_.clear();
+}
+
+void Trace::end_run() {
+  RQ_ASSERT(in_run_);
+  in_run_ = false;
+}
+
+void Trace::changing(const Change& change) {
+  if (runs_ == 0) return;
+  if (std::string_view(change.schema) != "main")
+    may_be_in_undo_ |= change.table != nullptr && std::string_view(change.table) == kScriptTable;
+  else if (change.table == nullptr)
+    cleared_ |= in_run_;
+  else if (in_run_)
+    note_touched(change);
+  else if (change.operation != SQLITE_DELETE && !is_in_undo(change.db))
+    note_key(change);
+}
+
+// The rows that an undo inserts have existed before. To restore a column, it inserts all rows of the table again.
+bool Trace::is_in_undo(sqlite3* db) {
+  may_be_in_undo_ = may_be_in_undo_ && sqlite3_table_column_metadata(db, "temp", kScriptTable, nullptr, nullptr,
+                                                                     nullptr, nullptr, nullptr, nullptr) == SQLITE_OK;
+  return may_be_in_undo_;
+}
+
+void Trace::note_touched(const Change& change) {
+  Touched& touched = touched_[lower_case(change.table)];
+  const auto add = [&](std::int64_t place, auto read) {
+    if (rq_changed_table(change.db).row_ids == 0) {
+      sqlite3_value* const first = key_in_hook(change.db, read).front();
+      touched.all |= first == nullptr || sqlite3_value_type(first) != SQLITE_INTEGER;
+      if (!touched.all) place = sqlite3_value_int64(first);
+    }
+    touched.all |= touched.places.size() >= kPlacesMax;
+    if (!touched.all && (touched.places.empty() || touched.places.back() != place)) touched.places.push_back(place);
+  };
+  if (change.operation != SQLITE_INSERT) add(change.old_rowid, sqlite3_preupdate_old);
+  if (change.operation != SQLITE_DELETE) add(change.new_rowid, sqlite3_preupdate_new);
+}
+
+void Trace::note_key(const Change& change) {
+  const Key key = key_in_hook(change.db, sqlite3_preupdate_new);
+  if (key.empty()) return;
+  const Key old_key = change.operation == SQLITE_UPDATE ? key_in_hook(change.db, sqlite3_preupdate_old) : Key();
+  if (std::ranges::count(key, nullptr) + std::ranges::count(old_key, nullptr) > 0) return note_gap();
+  const std::uint64_t hash = hash_of(change.table, key);
+  if (!old_key.empty() && hash == hash_of(change.table, old_key)) return;
+  keys_.emplace_back(hash, runs_);
+  tables_with_new_keys_.emplace(change.table);
+}
+
+Trace::Touched Trace::touched(std::string_view table) const {
+  const auto found = touched_.find(lower_case(table));
+  return cleared_ || found == touched_.end() ? Touched{.all = cleared_} : found->second;
+}
+
+std::int64_t Trace::inserted_after(std::string_view table, std::span<sqlite3_value* const> key) {
+  if (std::exchange(sorted_keys_, keys_.size()) != keys_.size()) std::ranges::sort(keys_, std::greater());
+  const std::uint64_t hash = hash_of(table, key);
+  const auto found = std::ranges::lower_bound(keys_, std::pair(hash, runs_), std::greater());
+  return found != keys_.end() && found->first == hash ? found->second : 0;
+}
+
+}  // namespace rq::undo
