@@ -3,6 +3,7 @@
 
 usage: lifecycle_test.py [name...]
 """
+import fcntl
 import json
 import os
 import shutil
@@ -425,7 +426,7 @@ def test_garbage_on_the_peer_port_harms_nobody():
         assert c.leader().rows("SELECT count(*) FROM t") == [[3]]
 
 
-def test_second_process_on_a_directory_is_refused_at_once():
+def test_second_process_on_a_directory_is_refused():
     with Cluster(1) as c:
         n = c.nodes[0].start().wait_ready()
         twin = Node(c.base, "twin")
@@ -433,6 +434,16 @@ def test_second_process_on_a_directory_is_refused_at_once():
         twin.start()
         assert twin.process.wait(5) == 1
         assert "in use" in twin.log(), twin.log()
+
+
+def test_a_start_waits_for_the_lock_of_a_process_that_is_exiting():
+    with Cluster(1) as c:
+        n = c.nodes[0].start().wait_ready()
+        n.kill()
+        with open(os.path.join(n.dir, "lock")) as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            n.start().wait_log("is in use by another process")
+        n.wait_ready()
 
 
 def test_joining_through_an_http_address_is_refused():

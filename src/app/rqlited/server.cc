@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <future>
 #include <set>
+#include <thread>
 
 #include "app/rqlited/import.h"
 #include "app/rqlited/service_manager.h"
@@ -41,6 +42,17 @@ constexpr std::string_view kBanner =
 
 tl::unexpected<Error> failed(std::string_view what, const Error& error) {
   return fail(error.code, std::string(what) + error.text());
+}
+
+// The lock outlasts a killed node until the kernel has ended it, and any child that it has just forked.
+Result<io::DirectoryLock> lock_data_directory(const std::string& dir) {
+  constexpr int kAttempts = 40;
+  for (int attempt = 1;; ++attempt) {
+    Result<io::DirectoryLock> lock = io::DirectoryLock::take(dir);
+    if (lock || lock.error().code != Errc::AlreadyExists || attempt == kAttempts) return lock;
+    if (attempt == 1) log::info("rqlited", lock.error().text() + "; waiting 2 s for it to exit");
+    std::this_thread::sleep_for(std::chrono::milliseconds(50));
+  }
 }
 
 Result<store::NodeFile> identity_of(io::Disk& disk, const config::Options& options, bool to_import, Rng& rng) {
@@ -147,7 +159,7 @@ Result<> Server::prepare_directory() {
   if (is_new)
     std::filesystem::permissions(options_.data_dir, std::filesystem::perms::others_all,
                                  std::filesystem::perm_options::remove, unsupported);
-  RQ_TRY(io::DirectoryLock lock, io::DirectoryLock::take(options_.data_dir));
+  RQ_TRY(io::DirectoryLock lock, lock_data_directory(options_.data_dir));
   lock_.emplace(std::move(lock));
   // Copies of extensions can need much more than the databases do, so each failed start quadruples the loan.
   const int failed_starts = legacy_ ? std::clamp(legacy_->starts_in_vain, 0, 3) : 0;

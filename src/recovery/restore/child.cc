@@ -36,12 +36,12 @@ void yield_to_parent() {
   ::sigprocmask(SIG_SETMASK, &none, nullptr);  // NOLINT(concurrency-mt-unsafe): the child has one thread
   if (::prctl(PR_SET_PDEATHSIG, SIGTERM) != 0 || ::getppid() != parent) ::_exit(127);
   if (output >= 0 && (::dup2(output, STDOUT_FILENO) < 0 || ::dup2(output, STDERR_FILENO) < 0)) ::_exit(127);
-  if (output >= 0) yield_to_parent();
   if (::close_range(STDERR_FILENO + 1, ~0U, 0) != 0) {  // before Linux 5.9
     rlimit files{};
     (void)::getrlimit(RLIMIT_NOFILE, &files);
     for (rlim_t fd = STDERR_FILENO + 1; fd < files.rlim_cur; ++fd) ::close(static_cast<int>(fd));
   }
+  if (output >= 0) yield_to_parent();  // only now, because the descriptors kept its locks and ports in use
   ::execve("/proc/self/exe", arguments, environment);
   ::_exit(127);
 }
