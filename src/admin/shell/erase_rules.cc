@@ -4,9 +4,8 @@
 #include <array>
 
 #include "base/hex.h"
-#include "base/strings.h"
 #include "shell/importer.h"
-#include "sql/tokens.h"
+#include "sql/module_declaration.h"
 
 namespace rq::shell {
 namespace {
@@ -32,24 +31,13 @@ std::string rtree_cleanup(const std::string& name, const std::string& coordinate
 }
 
 // Without content of its own, a rebuild could add rows that the application has left out of the index.
-TableErasure full_text_erasure(const std::string& name, sql::TokenCursor arguments) {
-  std::optional<std::string> content;
-  bool has_sizes = true;
-  while (arguments.take("(") || arguments.take(",")) {
-    sql::TokenCursor argument(arguments.take_element());
-    const std::string option = lower_case(argument.take_name().value_or(""));
-    if (!argument.take("=")) continue;
-    const std::string value = argument.take_name().value_or("");
-    if (std::string_view("content").starts_with(option))  // FTS5 accepts any prefix
-      content = value;
-    else if (option == "matchinfo" || (std::string_view("columnsize").starts_with(option) && value == "0"))
-      has_sizes = false;
-  }
+TableErasure full_text_erasure(const std::string& name, std::map<std::string, std::string> options) {
   const std::string table = quoted_name(name), command = "INSERT INTO " + table + "(" + table + ") VALUES";
-  if (!content) return {.cleanup = command + "('rebuild')"};
+  if (!options.contains("content")) return {.cleanup = command + "('rebuild')"};
   TableErasure erasure{.cleanup = command + "('optimize')",
                        .warning = "keeps the words of old values unless you or a trigger have deleted them from it"};
-  if (has_sizes && !content->empty())
+  const bool has_sizes = !options.contains("matchinfo") && options["columnsize"] != "0";
+  if (has_sizes && !options["content"].empty())
     erasure.orphans = "SELECT 1 FROM " + quoted_name(name + "_docsize") + " WHERE rowid NOT IN (SELECT _rowid_ FROM " +
                       table + ") LIMIT 1";
   return erasure;
@@ -58,11 +46,8 @@ TableErasure full_text_erasure(const std::string& name, sql::TokenCursor argumen
 }  // namespace
 
 TableErasure plan_erasure(const std::string& name, std::string_view declaration) {
-  sql::TokenCursor tokens(declaration);
-  while (!tokens.at_end() && !tokens.take("using")) tokens.advance();
-  const std::string module = lower_case(tokens.take_name().value_or(""));
-  if (module == "fts3") return full_text_erasure(name, sql::TokenCursor(""));  // it has no such options
-  if (module == "fts4" || module == "fts5") return full_text_erasure(name, tokens);
+  const auto [module, options] = sql::parse_module_declaration(declaration);
+  if (module == "fts3" || module == "fts4" || module == "fts5") return full_text_erasure(name, options);
   if (module == "geopoly") return {.cleanup = rtree_cleanup(name, "4")};
   // Both tables have the ID and the auxiliary columns, and the second also has the number of the node.
   if (module == "rtree" || module == "rtree_i32")

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/letters.h"
+#include "sql/module_declaration.h"
 #include "sql/tokens.h"
 
 namespace rq::undo {
@@ -19,17 +20,6 @@ std::string affinity_of(const std::string& type, bool strict) {
   if (has("char") || has("clob") || has("text")) return "TEXT";
   if (type.empty() || has("blob") || (strict && has("any"))) return "BLOB";
   return has("real") || has("floa") || has("doub") ? "REAL" : "NUMERIC";
-}
-
-void parse_module(Object& table) {
-  sql::TokenCursor cursor(table.sql);
-  while (!cursor.at_end() && !cursor.take("using")) cursor.advance();
-  table.module = lower_case(cursor.take_name().value_or(""));
-  while (cursor.take("(") || cursor.take(",")) {
-    sql::TokenCursor argument(cursor.take_element());
-    const std::string name = lower_case(argument.take_name().value_or(""));
-    if (argument.take("=")) table.arguments[name] = argument.take_name().value_or("");
-  }
 }
 
 bool has_autoincrement(const Object& table) {
@@ -52,7 +42,9 @@ class TableReader {
       : workspace_(workspace), state_(state), table_(table) {}
 
   Result<> read_virtual() {
-    parse_module(table_);
+    sql::ModuleDeclaration declaration = sql::parse_module_declaration(table_.sql);
+    table_.module = std::move(declaration.module);
+    table_.arguments = std::move(declaration.options);
     table_.storage = storage_of_virtual(table_);
     if (table_.storage == Storage::None || table_.storage == Storage::Opaque) return {};
     const auto add = [this](const std::string& name) { table_.columns.push_back({.name = name, .affinity = "BLOB"}); };

@@ -292,7 +292,8 @@ TEST(Undo, HandlesVirtualTables) {
 }
 
 TEST(Undo, UpdatesFullTextIndexesThatWereCreatedLater) {
-  for (const char* const module : {"fts4(code, content=orders)", "fts5(code, content=w, content_rowid=id)"})
+  for (const char* const module :
+       {"fts4(code, content=orders)", "fts5(code, content=w, content_rowid=id)", "fts5(code, c=w, content_r=id)"})
     expect_undone(std::string(kShop) + "CREATE VIEW w AS SELECT * FROM orders",
                   "UPDATE orders SET code = 'z' WHERE id = 2",
                   compose("CREATE VIRTUAL TABLE f USING $1; INSERT INTO f(f) VALUES('rebuild')", {module}),
