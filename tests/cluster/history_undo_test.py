@@ -267,6 +267,19 @@ def test_a_new_row_does_not_get_the_values_of_a_deleted_row_with_its_key():
         assert node.rows("SELECT name, city FROM users") == [["Ida", "Rome"], ["Cy", None]]
 
 
+def test_the_rows_of_a_renamed_table_are_conflicts_unless_keys_are_trusted():
+    for flags in ([], ["-watch"]):  # change capture shares SQLite's hook with the trace
+        with SecureCluster(1, flags) as cluster:
+            node = open_shop(cluster)
+            write(node, *(f"CREATE TABLE {table}(id INTEGER PRIMARY KEY, name, role)" for table in "ab"))
+            write(node, "INSERT INTO a VALUES(1, 'Ada', 'admin')", "INSERT INTO b VALUES(1, 'Bo', 'guest')")
+            index = write(node, "UPDATE a SET role = 'guest'")
+            write(node, *(f"ALTER TABLE {old} RENAME TO {new}" for old, new in ("ac", "ba", "cb")))
+            assert "a (id=1): may have been replaced" in history(cluster, "undo", "-index", index, status=1)
+            cluster.shell("-f", str(undo_file(cluster, index, "-trust-keys")))
+            assert node.rows("SELECT name, role FROM a") == [["Bo", "admin"]]
+
+
 def test_a_search_spans_lines_and_names_what_it_has_left_out():
     with SecureCluster(1) as cluster:
         write(open_shop(cluster), "DELETE\r\n  FROM items")

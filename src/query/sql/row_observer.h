@@ -12,7 +12,7 @@ class RowObserver {
  public:
   struct Change {  // the arguments of that hook
     sqlite3* db;
-    int operation;
+    int operation;  // SQLITE_ALTER_TABLE: a table is renamed to `table` (rq_report_renames())
     const char* schema;
     const char* table;  // null: some table or index loses all its rows at once (rq_make_hook_passive())
     std::int64_t old_rowid, new_rowid;

@@ -143,6 +143,9 @@ int sqlite3_preupdate_blobwrite(sqlite3* db);
 /* While this is on, statements are compiled as without a hook. When one of them removes all rows of a table or index at
 ** once, the hook is called once, with a null table, and must then call no function about the change. */
 void rq_make_hook_passive(sqlite3* db, int on);
+/* From now on, renaming a table calls the hook at least once, with SQLITE_ALTER_TABLE and the new name. It must then
+** call no function about the change. */
+void rq_report_renames(sqlite3* db);
 
 /* Within a preupdate hook: the table whose row is about to change. */
 typedef struct rq_changed {

@@ -1,42 +1,17 @@
 // The script writes single columns into the present row that has a key. These checks find a different row under that
 // key: by the trace up to the present state, and by hashes of rows from then until the script runs.
-#include <algorithm>
-
 #include "undo/steps.h"
 
 namespace rq::undo {
 namespace {
 
 constexpr const char* kWitnessRows = "50";
-constexpr std::size_t kHashedColumnsMax = 500;
 
 // Of the row t.
-std::string short_hash(Columns columns) {
-  columns.resize(std::min(columns.size(), kHashedColumnsMax));
-  const auto start = [](const Column& one) {
-    return ", quote(substr(CAST(t." + quoted_name(one.name) + " AS BLOB), 1, 1000))";
-  };
-  return "substr(sha256(concat(''" + list_of(columns, "", start) + ")), 1, 16)";
-}
-
-// The trace has the rows of a renamed table under its earlier name.
-Result<bool> may_be_another_table(Workspace& workspace, const Plan& plan, const Object& table) {
-  RQ_TRY(const auto names, workspace.rows("SELECT name FROM main.sqlite_schema"));
-  const auto is_gone = [&](const std::string& name) {
-    return !name.starts_with("sqlite_") && std::ranges::count(names, Strings{name}) == 0;
-  };
-  if (std::ranges::none_of(workspace.trace().tables_with_new_keys(), is_gone) &&
-      std::ranges::none_of(plan.after.objects, is_gone, &Object::owner))
-    return false;
-  RQ_TRY(const auto same_root,
-         workspace.rows(
-             compose("SELECT 1 FROM $1.sqlite_schema JOIN $2.sqlite_schema USING (name, rootpage) WHERE name = $3",
-                     {kAfter, kPresent, quoted_text(table.name)})));
-  return same_root.empty();
-}
+std::string short_hash(const Columns& columns) { return "substr(sha256(" + fingerprint(columns, "t") + "), 1, 16)"; }
 
 // A row that is identical to what the writes left counts as the same one. That says too little without a dropped
-// column, unless the whole table was loaded again. Returns whether the application has been seen to reuse a key.
+// column, unless the whole table was loaded again. Returns whether the trace shows a replaced row.
 Result<bool> mark_replaced_rows(Workspace& workspace, const Plan& plan, const TableChange& change,
                                 const Object& table) {
   const std::string versions = compose("$1 t, $2 n WHERE $3 AND $4",
@@ -44,24 +19,33 @@ Result<bool> mark_replaced_rows(Workspace& workspace, const Plan& plan, const Ta
                                         same_identity(table), same_identity(table, "n")});
   const std::string is_new = inserted_since(table, "t", plan.has_runs ? "n.rq_run" : "1");
   const std::string differs = "NOT " + same_values(writable_columns(table), "t", "n");
-  const auto mark = [&](const std::string& condition) -> Result<std::int64_t> {
-    RQ_CHECK(workspace.run(
+  const auto mark = [&](const std::string& condition) {
+    return workspace.run(
         compose("UPDATE $1 AS u SET rq_replaced = 1 WHERE rq_changed NOT NULL AND EXISTS (SELECT 1 FROM $2 AND $3)",
-                {change.old_rows.name, versions, condition})));
-    return workspace.number("SELECT changes()");
+                {change.old_rows.name, versions, condition}));
   };
-  RQ_TRY(const bool was_exchanged, may_be_another_table(workspace, plan, table));
-  if (was_exchanged || workspace.trace().has_gap()) RQ_CHECK(mark(differs));
+  if (workspace.trace().has_gap()) RQ_CHECK(mark(differs));
   const std::string has_older_rows = compose("EXISTS (SELECT 1 FROM $1 t WHERE NOT $2)", {table.in(kPresent), is_new});
-  RQ_TRY(const std::int64_t replaced,
-         mark(compose("$1 AND ($2 OR $3)", {is_new, differs, change.restores_columns ? has_older_rows : "0"})));
+  RQ_CHECK(mark(compose("$1 AND ($2 OR $3)", {is_new, differs, change.restores_columns ? has_older_rows : "0"})));
+  RQ_TRY(const std::int64_t replaced, workspace.number("SELECT changes()"));
   return replaced > 0;
+}
+
+// Whether any row that existed after the writes has been replaced, even one that they did not change.
+Result<bool> has_replaced_row(Workspace& workspace, const Object& table) {
+  RQ_TRY(const std::int64_t found,
+         workspace.number(compose("SELECT EXISTS (SELECT 1 FROM $1 u, $2 t WHERE $3 AND $4 AND NOT $5)",
+                                  {table.in(kAfter), table.in(kPresent),
+                                   inserted_since(table, "t", std::to_string(workspace.trace().runs())),
+                                   same_identity(table), same_values(writable_columns(table))})));
+  return found != 0;
 }
 
 // Omits the columns that the application keeps updating, if the others tell the last rows apart without their keys.
 Result<Columns> witness_columns(Workspace& workspace, const Object& table) {
   RQ_TRY(Columns stable, stable_columns(workspace, table, table.key));
   std::erase_if(stable, [&](const Column& column) { return find_column(table.key, column.name) != nullptr; });
+  if (stable.empty()) return table.columns;
   RQ_TRY(const std::int64_t are_distinct,
          workspace.number(compose(
              "SELECT count(DISTINCT h) = max(count(*), 2) FROM (SELECT $1 AS h FROM $2 t ORDER BY $3 DESC LIMIT $4)",
@@ -101,7 +85,8 @@ Result<> add_replacement_checks(Workspace& workspace, const Plan& plan, const Ta
   const std::string present_row = compose("$1 t WHERE $2", {table.in(kPresent), same_identity(table)});
   Step check{
       .sql = "rq_replaced", .problem = kMayBeReplaced, .rows = &rows, .omits_only_columns = change.restores_columns};
-  RQ_TRY(const bool application_reuses_keys, mark_replaced_rows(workspace, plan, change, table));
+  RQ_TRY(const bool marked, mark_replaced_rows(workspace, plan, change, table));
+  RQ_TRY(const bool application_reuses_keys, marked ? true : has_replaced_row(workspace, table));
   if (application_reuses_keys) {
     const std::string hash = compose("(SELECT $1 FROM $2)", {short_hash(table.columns), present_row});
     RQ_CHECK(workspace.run(compose("UPDATE $1 AS u SET rq_hash = $2 WHERE rq_changed NOT NULL", {rows.name, hash})));

@@ -118,6 +118,7 @@ TEST(UndoReplacement, FindsNewRowsThatResembleTheOldOnes) {
   const std::string exchange =
       "CREATE TABLE s(k INTEGER PRIMARY KEY, name, v, logins); INSERT INTO s VALUES(1, 'X', 'new', 0);"
       "DROP TABLE t; ALTER TABLE s RENAME TO t";
+  const std::string long_value = "hex(zeroblob(600))";
   for (const Strings& one : std::vector<Strings>{
            // setup, mistake, before planning, after planning, result
            {plain, kWrongUpdate, "UPDATE t SET name = 'Al' WHERE k = 1", kReuse, "Al=a Bo=b Di=new"},
@@ -126,6 +127,11 @@ TEST(UndoReplacement, FindsNewRowsThatResembleTheOldOnes) {
            {plain, kWrongUpdate, kReuse, "REPLACE INTO t(k, name) VALUES(1, 'Ed')", "Bo=b Di=new Ed=new"},
            {plain, kWrongDrop, "REPLACE INTO t(k, name) VALUES(3, 'Cy')", "", "Ada=a Bo=b Cy=new"},
            {plain, kWrongUpdate, exchange, "", "X=new"},
+           {plain + "UPDATE t SET logins = " + long_value, kWrongUpdate, "",
+            "DELETE FROM t WHERE k = 3; INSERT INTO t(name, logins) VALUES('Cy', " + long_value + " || 1)",
+            "Ada=a Bo=b Cy=new"},
+           {plain, "UPDATE t SET v = 'new' WHERE k < 3", kReuse, "REPLACE INTO t(k, name) VALUES(2, 'Ed')",
+            "Ada=a Di=new Ed=new"},
            {people("(k TEXT PRIMARY KEY COLLATE RTRIM, $1)"), kWrongUpdate,
             "REPLACE INTO t(k, name) VALUES('3 ', 'Di')", "", "Ada=a Bo=b Di=new"}}) {
     TestDatabase db(one[0]);
@@ -135,6 +141,34 @@ TEST(UndoReplacement, FindsNewRowsThatResembleTheOldOnes) {
     db.must(one[3] + ";" + db.script);
     EXPECT_EQ(values_in(db), one[4]) << one[2] << one[3];
   }
+}
+
+TEST(UndoReplacement, FindsAnotherTableUnderTheSameName) {
+  for (const char* const shape : {"(k INTEGER PRIMARY KEY, $1)", "(k PRIMARY KEY, $1) WITHOUT ROWID"}) {
+    const std::string columns = compose(shape, {"name, v DEFAULT 'new', logins DEFAULT 0"});
+    const std::string other = "CREATE TABLE s" + columns + "; INSERT INTO s(k, name) VALUES(1, 'X'), (2, 'Bo')";
+    for (const char* const exchange :
+         {"ALTER TABLE t RENAME TO o; ALTER TABLE s RENAME TO T; ALTER TABLE o RENAME TO s",
+          "DROP TABLE t; CREATE TABLE o$1; INSERT INTO o SELECT * FROM s; ALTER TABLE o RENAME TO t",
+          "DROP TABLE t; CREATE TABLE t$1; INSERT INTO t SELECT * FROM s"}) {
+      SCOPED_TRACE(columns + exchange);
+      TestDatabase db(people(shape) + other);
+      db.write(kWrongUpdate);
+      db.must(compose(exchange, {columns}));
+      EXPECT_EQ(skipped_conflicts(db), 2U);
+      EXPECT_EQ(values_in(db), "Bo=b X=new");
+    }
+  }
+}
+
+TEST(UndoReplacement, OtherSchemaChangesReplaceNoRow) {
+  TestDatabase db(people() + "CREATE TABLE s(k PRIMARY KEY)");
+  db.write(kWrongUpdate);
+  db.must(
+      "ALTER TABLE s RENAME TO o; CREATE TEMP TABLE x(k); ALTER TABLE x RENAME TO t; DROP TABLE temp.t;"
+      "ALTER TABLE t ADD w; VACUUM; UPDATE t SET logins = 1");
+  EXPECT_EQ(skipped_conflicts(db), 0U);
+  EXPECT_EQ(values_in(db), "Ada=a Bo=b Cy=c");
 }
 
 TEST(UndoReplacement, TheOperatorCanDeclareThatKeysIdentifyRows) {

@@ -28,6 +28,7 @@ class TestDatabase {
     sqlite3_create_function(db_, "sha256", 1, SQLITE_UTF8, nullptr, sha256, nullptr, nullptr);
     sqlite3_preupdate_hook(db_, changing, &trace);
     rq_make_hook_passive(db_, 1);
+    rq_report_renames(db_);
     must("PRAGMA foreign_keys=ON; " + setup + "; PRAGMA user_version=0");
   }
   TestDatabase(const TestDatabase&) = delete;

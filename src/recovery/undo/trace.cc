@@ -60,6 +60,8 @@ void Trace::changing(const Change& change) {
     may_be_in_undo_ |= change.table != nullptr && std::string_view(change.table) == kScriptTable;
   else if (change.table == nullptr)
     cleared_ |= in_run_;
+  else if (change.operation == SQLITE_ALTER_TABLE)
+    note_rename(change);
   else if (in_run_)
     note_touched(change);
   else if (change.operation != SQLITE_DELETE && !is_in_undo(change.db))
@@ -88,6 +90,13 @@ void Trace::note_touched(const Change& change) {
   if (change.operation != SQLITE_DELETE) add(change.new_rowid, sqlite3_preupdate_new);
 }
 
+void Trace::note_rename(const Change& change) {
+  if (in_run_)
+    touched_[lower_case(change.table)].all = true;
+  else
+    renames_[lower_case(change.table)] = runs_;
+}
+
 void Trace::note_key(const Change& change) {
   const Key key = key_in_hook(change.db, sqlite3_preupdate_new);
   if (key.empty()) return;
@@ -96,7 +105,6 @@ void Trace::note_key(const Change& change) {
   const std::uint64_t hash = hash_of(change.table, key);
   if (!old_key.empty() && hash == hash_of(change.table, old_key)) return;
   keys_.emplace_back(hash, runs_);
-  tables_with_new_keys_.emplace(change.table);
 }
 
 Trace::Touched Trace::touched(std::string_view table) const {
@@ -108,7 +116,9 @@ std::int64_t Trace::inserted_after(std::string_view table, std::span<sqlite3_val
   if (std::exchange(sorted_keys_, keys_.size()) != keys_.size()) std::ranges::sort(keys_, std::greater());
   const std::uint64_t hash = hash_of(table, key);
   const auto found = std::ranges::lower_bound(keys_, std::pair(hash, runs_), std::greater());
-  return found != keys_.end() && found->first == hash ? found->second : 0;
+  const auto renamed = renames_.find(lower_case(table));
+  return std::max(found != keys_.end() && found->first == hash ? found->second : 0,
+                  renamed != renames_.end() ? renamed->second : 0);
 }
 
 }  // namespace rq::undo

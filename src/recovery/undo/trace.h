@@ -2,6 +2,7 @@
 //
 //   1. During a run of the writes to undo, the rows that it touches. Only these need to be compared.
 //   2. After a run, the keys that other writes give to a row. An earlier row with such a key has been replaced.
+//      Renaming a table gives all keys under its new name to other rows.
 //
 // Both err on the safe side: they include changes that were rolled back. The second takes 16 bytes for each key.
 // Threads: one at a time.
@@ -12,7 +13,6 @@
 #include <cstdint>
 #include <deque>
 #include <map>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -44,10 +44,10 @@ class Trace final : public sql::RowObserver {
   // The number of the last run, from 1, after which a row got this key; 0: none. The key is in the order of the
   // columns.
   std::int64_t inserted_after(std::string_view table, std::span<sqlite3_value* const> key);
-  const std::set<std::string>& tables_with_new_keys() const { return tables_with_new_keys_; }
 
  private:
   void note_touched(const Change& change);
+  void note_rename(const Change& change);
   void note_key(const Change& change);
   bool is_in_undo(sqlite3* db);
 
@@ -58,7 +58,7 @@ class Trace final : public sql::RowObserver {
   std::map<std::string, Touched> touched_;                   // by the table's name in lower case
   std::deque<std::pair<std::uint64_t, std::int64_t>> keys_;  // a hash of the table and key, and `runs_` at that time
   std::size_t sorted_keys_ = 0;
-  std::set<std::string> tables_with_new_keys_;
+  std::map<std::string, std::int64_t> renames_;  // `runs_` when a table last got this name, in lower case
 };
 
 }  // namespace rq::undo

@@ -88,6 +88,7 @@ void Capture::attach(sqlite3* db, journal::Files* journal, sql::RowObserver* obs
   db_ = db;
   journal_ = journal;
   observer_ = observer;
+  if (observer != nullptr) rq_report_renames(db);
   set_hook();
 }
 
@@ -141,7 +142,7 @@ void Capture::changing(void* self, sqlite3* db, int op, const char* schema, cons
                        sqlite3_int64 old_id, sqlite3_int64 new_id) {
   auto* capture = static_cast<Capture*>(self);
   if (capture->observer_ != nullptr) capture->observer_->changing({db, op, schema, table, old_id, new_id});
-  if (capture->on_ && capture->listening_ && std::string_view(schema) == "main")
+  if (capture->on_ && capture->listening_ && op != SQLITE_ALTER_TABLE && std::string_view(schema) == "main")
     capture->row(op, table, old_id, new_id);
 }
 
