@@ -43,15 +43,19 @@ pb::Proposal control_proposal(const replica::GroupView& group) {
 
 bool is_write(std::string_view proposal) { return is_request(proposal) && !is_read(proposal); }
 
+std::string placeholder_proposal() {
+  pb::Proposal read;
+  read.mutable_request()->set_read_only(true);
+  return read.SerializeAsString();
+}
+
 std::string without_reads(std::string_view payload, const replica::GroupView& group) {
   if (std::ranges::none_of(group.proposals, is_read)) return std::string(payload);
-  pb::Proposal placeholder;
-  placeholder.mutable_request()->set_read_only(true);
   pb::GroupEntry entry;
   const bool parsed = entry.ParseFromArray(payload.data(), static_cast<int>(payload.size()));
   RQ_ASSERT(parsed);
   for (std::string& proposal : *entry.mutable_proposals())
-    if (is_read(proposal)) proposal = placeholder.SerializeAsString();
+    if (is_read(proposal)) proposal = placeholder_proposal();
   return entry.SerializeAsString();
 }
 

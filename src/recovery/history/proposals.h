@@ -16,6 +16,9 @@ pb::Proposal control_proposal(const replica::GroupView& group);
 // Whether the proposal is a request that runs when the entry is applied.
 bool is_write(std::string_view proposal);
 
+// A proposal that has no effect, and keeps the position of one that is omitted.
+std::string placeholder_proposal();
+
 // The payload that `group` was read from, without the SQL and parameters of its strong reads. Each keeps its position,
 // because the random numbers and the stops of the other requests depend on theirs.
 std::string without_reads(std::string_view payload, const replica::GroupView& group);

@@ -197,9 +197,7 @@ Result<std::unique_ptr<Replay>> Replay::fork(const ReplayContext& context) {
 Result<> Replay::apply_part(Cursor::Entry entry, std::size_t first, std::size_t end) {
   std::vector<std::string_view>& proposals = entry.group.proposals;
   RQ_ASSERT(first <= end && end <= proposals.size());
-  pb::Proposal read;
-  read.mutable_request()->set_read_only(true);
-  const std::string placeholder = read.SerializeAsString();
+  const std::string placeholder = placeholder_proposal();
   for (std::size_t i = 0; i < proposals.size(); ++i)
     if (i < first || i >= end) proposals[i] = placeholder;
   entry.mark.index = mark_.index.next();
