@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "config/go_flags.h"
 
@@ -26,11 +27,9 @@ constexpr Command kCommands[] = {
 // Only a hint, because a new data directory may have any name.
 void suggest_command(const std::string& word) {
   if (word.starts_with('-') || word.find('/') != std::string::npos || ::access(word.c_str(), F_OK) == 0) return;
-  bool unused = false;
-  config::FlagSet names("", "");  // for the same idea of similarity as with a mistyped flag
-  for (const Command& command : kCommands) names.boolean(command.name, unused, "");
-  for (const char* const name : {"help", "version"}) names.boolean(name, unused, "");  // config::parse() runs these
-  const std::string meant = names.nearest(word);
+  std::vector<std::string_view> names{"help", "version"};  // config::parse() runs these
+  for (const Command& command : kCommands) names.push_back(command.name);
+  const std::string meant = config::nearest_name(word, names);
   if (meant.empty() || meant == word) return;
   std::fprintf(stderr, "%s is not a command, so it names a new data directory; did you mean \"rqlited %s\"?\n",
                config::go_quoted(word).c_str(), meant.c_str());

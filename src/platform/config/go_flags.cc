@@ -293,11 +293,17 @@ std::string FlagSet::set(const std::string& name, const std::string& value) {
 }
 
 std::string FlagSet::nearest(std::string_view name) const {
+  std::vector<std::string_view> names;
+  for (const auto& [known, flag] : flags_) names.emplace_back(known);
+  return nearest_name(name, names);
+}
+
+std::string nearest_name(std::string_view name, const std::vector<std::string_view>& names) {
   std::string typed = lower_case(name);
   std::ranges::replace(typed, '_', '-');
   std::string similar, longer;
   std::size_t least = (typed.size() + 1) / 4 + 1;  // about one mistake in four characters
-  for (const auto& [known, flag] : flags_) {
+  for (const std::string_view known : names) {
     if (const std::size_t distance = edit_distance(typed, known); distance < least) {
       least = distance;
       similar = known;

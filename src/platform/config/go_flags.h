@@ -87,4 +87,7 @@ class FlagSet {
 // Go's %q for what people type: quotes, backslashes and control characters escaped.
 std::string go_quoted(std::string_view text);
 
+// The one that a mistyped name most likely means; empty if none is similar.
+std::string nearest_name(std::string_view name, const std::vector<std::string_view>& names);
+
 }  // namespace rq::config
