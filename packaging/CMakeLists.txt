@@ -58,7 +58,6 @@ rq_write_licenses(third_party_static ${CMAKE_CURRENT_BINARY_DIR}/static libc.a)
 file(GENERATE OUTPUT tarball.sh CONTENT "rm -rf ${tarball}
 '${CMAKE_COMMAND}' --install .. --prefix ${tarball} > /dev/null
 cp static/rqlited static/rqlite static/rqbench ${tarball}/${CMAKE_INSTALL_BINDIR}
-cp /usr/share/doc/libc6-dev/copyright ${tarball}/${doc_dir}/copyright.glibc
 cp static/licenses.txt ${tarball}/${doc_dir}/copyright
 cp static/sbom.cdx.json ${tarball}/${doc_dir}
 mkdir -p ../package
