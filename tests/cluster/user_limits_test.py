@@ -52,7 +52,8 @@ def test_only_the_default_limit_of_transactions_is_exceeded_for_another_user():
     def begin(node):
         return node.request("POST", "/db/query?tx=readonly", ["SELECT 1"])[0]
 
-    for limit, flags, status in ((128, [], 200), (2, ["-tx-max-open", "2"], 503)):
+    for limit, status in ((128, 200), (128, 503), (2, 503)):
+        flags = [] if status == 200 else ["-tx-max-open", str(limit)]
         with SecureCluster(1, ["-tx-timeout", "1h", *flags], history=False) as cluster:
             node = cluster.start().any()
             assert [begin(node) for _ in range(limit + 1)] == [200] * limit + [503]

@@ -68,6 +68,11 @@ config::Options options_for(config::Options options, const DatabaseInfo& info) {
   return options;
 }
 
+// A limit that the operator has set may protect memory or file descriptors, so no user's fair share exceeds it.
+bool is_strict_limit(const config::Options& options, std::string_view flag) {
+  return std::ranges::count(options.given, flag, &config::GivenSetting::name) > 0;
+}
+
 }  // namespace
 
 class Database::Front final : public http::Service {
@@ -231,6 +236,7 @@ Result<> Database::open_store(Index blameless, const store::Store* main) {
       .disk_budget = &process_.disk_budget,
       .measure_followers = measure,
       .read_connections_max = static_cast<int>(options_.db_max_ro_conns),
+      .read_connections_max_is_strict = is_strict_limit(options_, "db-max-ro-conns"),
       .net_threads = server_->net_threads(),
       .slow_query_log = options_.slow_query_log,
       .transactions = {.limits = {.total = options_.tx_timeout,
@@ -240,6 +246,7 @@ Result<> Database::open_store(Index blameless, const store::Store* main) {
                        .drain = options_.tx_drain_timeout,
                        .changed_bytes = options_.tx_max_changes,
                        .open_max = static_cast<std::size_t>(options_.tx_max_open),
+                       .open_max_is_strict = is_strict_limit(options_, "tx-max-open"),
                        .write_timeout = options_.write_timeout},
       .keeper = {.log_entries = options_.raft_snap,
                  .wal_bytes = options_.raft_snap_wal_size,

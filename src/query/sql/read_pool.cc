@@ -24,13 +24,7 @@ bool PinnedRead::outdated() const {
 
 bool ReadPool::free(const std::string& user) const { return !draining_ && has_connection(user); }
 
-// A limit that the operator has changed may protect memory or file descriptors, so no fair share exceeds it.
-bool ReadPool::has_connection(const std::string& user) const {
-  static const int kDefault = Options().connections_max;
-  const int limit = options_.connections_max;
-  if (limit > 0 && limit != kDefault && connections_.total() >= static_cast<std::size_t>(limit)) return false;
-  return !exchanging_ && connections_.admits(user);
-}
+bool ReadPool::has_connection(const std::string& user) const { return !exchanging_ && connections_.admits(user); }
 
 Result<std::unique_ptr<Reader>> ReadPool::take_reader(Lock& lock, const std::string& user) {
   connections_.add(user);

@@ -55,6 +55,7 @@ class ReadPool {
   struct Options {
     ReaderOptions reader;
     int connections_max = 256;  // <= 0: no limit
+    bool connections_max_is_strict = false;
     std::size_t queue_max = 10'000;
     unsigned threads_max = 4;
   };
@@ -128,7 +129,8 @@ class ReadPool {
   std::string served_last_;
   FairShares waiting_{options_.queue_max}, working_{options_.threads_max};
   FairShares connections_{options_.connections_max <= 0 ? SIZE_MAX
-                                                        : static_cast<std::size_t>(options_.connections_max)};
+                                                        : static_cast<std::size_t>(options_.connections_max),
+                          options_.connections_max_is_strict};
   struct Idle {
     std::unique_ptr<Reader> reader;
     SteadyTime since;

@@ -58,24 +58,25 @@ TEST_F(ReadPoolTest, APinnedReadFindsAThreadWhileOthersWaitForConnections) {
 
 TEST_F(ReadPoolTest, AUserWithAllThreadsConnectionsAndPlacesDoesNotStopAnother) {
   std::counting_semaphore<> started(0), finish(0);
-  ReadPool::Options small = options(256, 4);
+  ReadPool::Options small = options(4, 4);
   small.queue_max = 2;
   ReadPool pool(small);
   const auto slow = [&](Reader*, const Error*) { started.release(), finish.acquire(); };
   const auto starts = [&](const char* user) { return pool.submit(slow, user) && started.try_acquire_for(10s); };
   for (int i = 0; i < 4; ++i) EXPECT_TRUE(starts("ana"));
-  std::list<Result<PinnedRead>> held;
-  for (int i = 4; i < 256; ++i) EXPECT_TRUE(held.emplace_back(pool.pin_for("ana")));
   EXPECT_TRUE(pool.submit(slow, "ana") && pool.submit(slow, "ana"));
   EXPECT_FALSE(pool.submit(slow, "ana") || pool.pin_for("ana"));
   EXPECT_TRUE(pool.pin_for("app"));
   EXPECT_TRUE(starts("app") && starts("app"));
+  EXPECT_FALSE(pool.pin_for("app"));
   EXPECT_EQ(pool.stats().waiting, 2u);
   finish.release(9);
 }
 
-TEST_F(ReadPoolTest, NoUserExceedsAChangedLimitOfConnections) {
-  ReadPool pool(options(1, 4));
+TEST_F(ReadPoolTest, NoUserExceedsAStrictLimitOfConnections) {
+  ReadPool::Options strict = options(1, 4);
+  strict.connections_max_is_strict = true;
+  ReadPool pool(strict);
   const Result<PinnedRead> held = pool.pin_for("ana");
   EXPECT_TRUE(held);
   EXPECT_FALSE(pool.pin_for("app"));

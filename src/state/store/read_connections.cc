@@ -34,7 +34,8 @@ Result<> ReadConnections::connect() {
   reader.statement_memory = kStatementMemory;
   const unsigned threads = thread_counts(usable_cores(), process_budget().stats().limit).read;
   pool_ = std::make_unique<sql::ReadPool>(sql::ReadPool::Options{
-      .reader = reader, .connections_max = options_.pool_max, .threads_max = threads});
+      .reader = reader, .connections_max = options_.pool_max, .connections_max_is_strict = options_.pool_max_is_strict,
+      .threads_max = threads});
   inline_options_ = reader;
   inline_options_.busy_timeout_ms = 0;  // a net thread waits for nobody: the pool does
   for (unsigned i = 0; i < options_.net_threads; ++i) inline_.push_back(std::make_unique<InlineReader>());

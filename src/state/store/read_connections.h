@@ -36,6 +36,7 @@ class ReadConnections final : public executor::Readers {
     std::string path;
     const Clock* clock = nullptr;
     int pool_max = 256;  // <= 0: no limit
+    bool pool_max_is_strict = false;
     unsigned net_threads = 1;
     std::function<void()> on_damage, on_io_error;  // a read met them; SQLite takes an I/O error for damage
     sql::EncoderChoice encoders = nullptr;

@@ -179,6 +179,7 @@ Store::Store(const Options& options, io::Disk& disk, Clock& clock, Metrics& metr
           ReadConnections::Options{.path = ledger::paths_in(options.data_dir).database,
                                    .clock = &clock,
                                    .pool_max = options.read_connections_max,
+                                   .pool_max_is_strict = options.read_connections_max_is_strict,
                                    .net_threads = options.net_threads,
                                    // SQLite takes EIO for damage
                                    .on_damage = [this] { read_failed_ = true, integrity_->suspect(); },

@@ -124,6 +124,7 @@ struct Options {
   // As AdmissionQueue::Measure, for the other voters. It must not call `done` once stop() has begun. May be null.
   std::function<void(const replica::View&, std::int64_t wanted, AdmissionQueue::Measured done)> measure_followers = {};
   int read_connections_max = 256;  // <= 0: no limit
+  bool read_connections_max_is_strict = false;
   unsigned net_threads = 1;
   std::chrono::nanoseconds slow_query_log{0};
   transaction::TransactionOptions transactions;

@@ -62,7 +62,7 @@ struct Ground : Surroundings {
   WalLimit& wal_limit;
   AbandonedWrites& abandoned_writes;
   std::function<void(std::function<void()>)> soon;  // runs it on a thread that may be held up for a moment
-  Slots slots{options.open_max};
+  Slots slots{options.open_max, options.open_max_is_strict};
   SystemRng rng{};
   TransactionCounts counts{};
   // All writes that were acknowledged before this time have been applied here.

@@ -23,7 +23,6 @@
 #include "sql/short_reads.h"
 #include "sql/tuning.h"
 #include "transaction/replayed_choices.h"
-#include "transaction/slot_rules.h"
 
 namespace rq::transaction {
 namespace {
@@ -358,7 +357,7 @@ bool OpenTransaction::lock() {
   if (const std::optional<Error> refusal = ground_.refuses_writes()) return machine_.refused(*refusal), true;
   // A replay must not wait for the slots of transactions that are waiting for the replays.
   const bool needs_slot = row_locks_ && !(call_->request.session().replay() && ground_.gate.is_reserved());
-  if (needs_slot && !ground_.slots.take(this, slot_user(ground_.options, user_))) return wait_for_slot();
+  if (needs_slot && !ground_.slots.take(this, user_)) return wait_for_slot();
   if (workspace_.reader()) return wait([this] { queue_for_lock(); });
   // It waits for the WAL now rather than with the write lock, which the open transactions may need in order to end.
   return wait([this] {
@@ -472,7 +471,7 @@ bool OpenTransaction::misses_abandoned_write() {
 
 bool OpenTransaction::wait_for_slot() {
   return wait([this] {
-    if (ground_.slots.take(this, slot_user(ground_.options, user_), [self = shared_from_this()] { self->wake(); }))
+    if (ground_.slots.take(this, user_, [self = shared_from_this()] { self->wake(); }))
       return wake();
     if (is_aborted()) ground_.slots.release(this);
   });
@@ -480,7 +479,7 @@ bool OpenTransaction::wait_for_slot() {
 
 // The holder of the write lock is never refused or delayed, because others may need it to end.
 bool OpenTransaction::pin() {
-  if (!machine_.has_lock() && !ground_.slots.take(this, slot_user(ground_.options, user_))) return wait_for_slot();
+  if (!machine_.has_lock() && !ground_.slots.take(this, user_)) return wait_for_slot();
   if (!workspace_.reserve_connections(machine_.mode()) && !machine_.has_lock()) return abort(overloaded(kNoMemory));
   if (thread_ == Thread::Network && ground_.wal_limit.admits(WalLimit::Reader::Transaction)) {
     if (Result<sql::PinnedRead> pinned = ground_.pool.pin_for(user_)) {

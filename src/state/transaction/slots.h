@@ -20,7 +20,7 @@ namespace rq::transaction {
 class Slots {
  public:
   using Owner = const void*;
-  explicit Slots(std::size_t count) : shares_(count) {}
+  explicit Slots(std::size_t count, bool is_strict = false) : shares_(count, is_strict) {}
 
   // True also if the owner has one. Otherwise `wake`, unless it is null, is called once: when the owner has got one, or
   // has released its place in the queue.

@@ -19,6 +19,7 @@ struct TransactionOptions {
   std::chrono::nanoseconds drain = std::chrono::seconds(5);  // for which a leadership transfer waits for open ones
   std::uint64_t changed_bytes = std::uint64_t{1} << 30;     // that one may have changed
   std::size_t open_max = 128;                               // each takes a read connection while it has read something
+  bool open_max_is_strict = false;                          // no fair share exceeds it
   std::uint64_t wal_bytes = 256u << 20;                     // beyond it new readers wait for a restart (wal_limit.h)
   std::chrono::nanoseconds wal_patience = std::chrono::seconds(5);  // a reader that takes longer is not waited for
   std::chrono::nanoseconds write_timeout{0};                        // -write-timeout, of one statement; 0: none

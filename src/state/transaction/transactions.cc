@@ -13,7 +13,6 @@
 #include "sql/result_writer.h"
 #include "sql/statement_facts.h"
 #include "transaction/conflict.h"
-#include "transaction/slot_rules.h"
 
 namespace rq::transaction {
 namespace {
@@ -205,7 +204,7 @@ void Transactions::open(const std::shared_ptr<TransactionCall>& call, const std:
       refusal = Error{Errc::NotOpen, {}};
     else if (!pause_.expired())
       refusal = Error{Errc::TransferInProgress, {}};
-    else if (!transaction->queues() && !ground_.slots.take(transaction.get(), slot_user(ground_.options, call->user)))
+    else if (!transaction->queues() && !ground_.slots.take(transaction.get(), call->user))
       refusal = overloaded("too many transactions are open; retry later");
     else
       is_new = !ended_.contains(key) && open_.emplace(key, transaction).second;
