@@ -910,7 +910,9 @@ void Node::apply_failed(const Error& error, std::vector<std::shared_ptr<raft::Wa
   if (error.code == Errc::Canceled) return begin_apply(kPollRun);  // it is running, or waits for a release
   // Killed again and again in one entry: it looks like poison, and the operator knows whether it is.
   const Index next = applied().next();
-  if (const journal::Held held = executor_->journal().held(); held.on && held.newest >= next)
+  const journal::Held held = executor_->journal().held();
+  const bool has_records = held.on && held.newest > held.after;  // it has none after a partly installed snapshot
+  if (has_records && held.newest >= next)
     world_.violated(node_id_ + " shows the changes of entry " + std::to_string(next.value) + ", which failed");
   const bool poison = executor_->poisoned().has_value();
   if ((error.code == Errc::Corrupt || poison) && shown_ahead(next)) return begin_apply(Instant{100});
