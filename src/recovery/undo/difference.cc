@@ -112,20 +112,25 @@ void narrow(Object& table, const Columns& changed) {
 }
 
 // A row stays whole if it may have got its key from another row, because later writes then meant that other row.
-Result<> mark_changed_columns(Workspace& workspace, TableChange& change) {
+Result<> mark_changed_columns(Workspace& workspace, TableChange& change, bool trusts_keys) {
   StagedRows& rows = change.old_rows;
   const auto statement = [&](std::string_view pattern, const std::string& a = {}, const std::string& b = {}) {
     return compose(pattern, {rows.name, change.new_rows.name, a, b});
   };
-  const auto always_same = [](const Column& column) { return "min(" + same_values({column}) + ")"; };
-  RQ_TRY(const auto same, workspace.rows(statement("SELECT $3, min(u.rq_update) FROM $1 u JOIN $2 t USING (rq_n)",
-                                                   list_of(rows.table.columns, ", ", always_same))));
-  Columns changed;
-  for (std::size_t i = 0; i < rows.table.columns.size(); ++i)
-    if (same[0][i] == "0") changed.push_back(rows.table.columns[i]);
-  if (same[0].back() == "1" && change.summary.inserted + change.summary.deleted == 0) narrow(rows.table, changed);
+  std::string is_other_row = workspace.trace().undone_keys.has_rename(rows.table.name) ? "1"
+                                                                                       : inserted_by_runs(rows.table);
+  if (trusts_keys) is_other_row = "0";
+  const std::string pairs = statement("$1 u JOIN $2 t USING (rq_n)");
+  RQ_TRY(const auto kinds, workspace.rows(compose("SELECT min(u.rq_update), max($1) FROM $2", {is_other_row, pairs})));
+  const bool all_in_place = kinds[0][0] == "1" && change.summary.inserted + change.summary.deleted == 0;
+  change.reassigns_keys = kinds[0][1] == "1";
+  RQ_TRY(const Columns equal, equal_columns(workspace, rows.table.columns, pairs));
+  Columns changed = rows.table.columns;
+  std::erase_if(changed, [&](const Column& column) { return find_column(equal, column.name) != nullptr; });
+  if (all_in_place && !change.reassigns_keys) narrow(rows.table, changed);
   change.new_rows.table = rows.table;
-  std::string sql = statement("UPDATE $1 SET rq_changed = ',' WHERE rq_n IN (SELECT rq_n FROM $2);");
+  std::string sql = statement("UPDATE $1 AS u SET rq_changed = ',' WHERE rq_n IN (SELECT rq_n FROM $2) AND NOT $3;",
+                              is_other_row);
   if (const std::string values = change.values_without_key(); !values.empty())
     sql += statement("UPDATE $1 AS u SET rq_changed = NULL WHERE $3 IN (SELECT $3 FROM $2 u);", values);
   for (const Column& column : changed)
@@ -163,7 +168,8 @@ std::string TableChange::values_without_key() const {
   Columns values = writable_columns(table);
   std::erase_if(values, [&](const Column& column) { return find_column(table.key, column.name) != nullptr; });
   if (values.empty() && !table.rowid.empty()) values.push_back({.name = "rq_rowid"});
-  if (values.empty() || !keeps_table() || summary.inserted == 0 || summary.deleted == 0) return {};
+  const bool may_move_rows = reassigns_keys || (summary.inserted > 0 && summary.deleted > 0);
+  if (values.empty() || !keeps_table() || !may_move_rows) return {};
   return fingerprint(values, "u");
 }
 
@@ -177,16 +183,24 @@ Result<> discard_key_with_nulls(Workspace& workspace, Object& table) {
   return {};
 }
 
-Result<Columns> stable_columns(Workspace& workspace, const Object& table, const Columns& key) {
+Result<Columns> equal_columns(Workspace& workspace, const Columns& columns, const std::string& pairs) {
+  constexpr std::size_t kPerQuery = 500;  // SQLite limits the columns that the aggregates of a query use
   const auto always_same = [](const Column& column) { return "min(" + same_values({column}) + ")"; };
-  RQ_TRY(const auto same,
-         workspace.rows(
-             compose("SELECT $1 FROM $2 u, $3 t WHERE $4 AND ($5) IN (SELECT $5 FROM $2 u ORDER BY 1 DESC LIMIT 1000)",
-                     {list_of(table.columns, ", ", always_same), table.in(kPresent), table.in(kAfter),
-                      same_identity(table), column_list(key, "u.")})));
-  Columns stable;
-  for (std::size_t i = 0; i < table.columns.size(); ++i)
-    if (same[0][i] != "0") stable.push_back(table.columns[i]);
+  Columns equal;
+  for (std::size_t first = 0; first < columns.size(); first += kPerQuery) {
+    const auto part = std::span(columns).subspan(first, std::min(kPerQuery, columns.size() - first));
+    RQ_TRY(const auto same, workspace.rows("SELECT " + list_of(part, ", ", always_same) + " FROM " + pairs));
+    for (std::size_t i = 0; i < part.size(); ++i)
+      if (same[0][i] != "0") equal.push_back(part[i]);
+  }
+  return equal;
+}
+
+Result<Columns> stable_columns(Workspace& workspace, const Object& table, const Columns& key) {
+  const std::string last_rows = compose(
+      "$1 u, $2 t WHERE $3 AND ($4) IN (SELECT $4 FROM $1 u ORDER BY 1 DESC LIMIT 1000)",
+      {table.in(kPresent), table.in(kAfter), same_identity(table), column_list(key, "u.")});
+  RQ_TRY(const Columns stable, equal_columns(workspace, table.columns, last_rows));
   return stable.size() > table.key.size() ? stable : table.columns;
 }
 
@@ -199,7 +213,8 @@ Result<bool> contents_differ(Workspace& workspace, const Object& table) {
   return false;
 }
 
-Result<TableChange> stage_changed_rows(Workspace& workspace, Compared states, Object table, std::size_t number) {
+Result<TableChange> stage_changed_rows(Workspace& workspace, Compared states, Object table, std::size_t number,
+                                       bool trusts_keys) {
   RQ_CHECK(discard_key_with_nulls(workspace, table));
   RQ_TRY(TableChange change, create_staging(workspace, table, table, number));
   RQ_TRY(const std::int64_t old_count,
@@ -211,7 +226,7 @@ Result<TableChange> stage_changed_rows(Workspace& workspace, Compared states, Ob
   change.summary.inserted = new_count - change.summary.updated;
   RQ_CHECK(follow_rowids(workspace, change));
   if (table.key.empty()) RQ_CHECK(count_remaining_copies(workspace, change));
-  if (!table.key.empty() && change.summary.updated > 0) RQ_CHECK(mark_changed_columns(workspace, change));
+  if (!table.key.empty() && change.summary.updated > 0) RQ_CHECK(mark_changed_columns(workspace, change, trusts_keys));
   return change;
 }
 

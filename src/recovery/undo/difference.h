@@ -10,6 +10,7 @@ struct TableChange {
   bool drops = false;             // the script drops the table of `new_rows`, which are then all its rows
   bool creates = false;           // the script creates the table of `old_rows`, likewise
   bool restores_columns = false;  // it does both, for dropped columns, and keeps the present rows
+  bool reassigns_keys = false;    // some "updates" have put another row under the key
   TableSummary summary;
   std::map<std::int64_t, std::string> grouped;  // by rq_n: the reason to report if a conflict in its group omits a row
 
@@ -22,6 +23,9 @@ struct TableChange {
 // Whether the write changed the contents of a table that has the same definition before and after it.
 Result<bool> contents_differ(Workspace& workspace, const Object& table);
 
+// The columns in which t and u are the same in all rows of `pairs`, which is the text after FROM.
+Result<Columns> equal_columns(Workspace& workspace, const Columns& columns, const std::string& pairs);
+
 // Omits the columns that later writes have changed in the last rows, because the application will change them again.
 Result<Columns> stable_columns(Workspace& workspace, const Object& table, const Columns& key);
 
@@ -33,7 +37,8 @@ struct Compared {  // the schemas that have the two versions of the changed rows
 };
 
 // `number` makes the names of the temporary tables unique. `table` is the present definition.
-Result<TableChange> stage_changed_rows(Workspace& workspace, Compared states, Object table, std::size_t number);
+Result<TableChange> stage_changed_rows(Workspace& workspace, Compared states, Object table, std::size_t number,
+                                       bool trusts_keys);
 // For a table that the write created, dropped or altered. One of the definitions may be null.
 Result<TableChange> stage_whole_table(Workspace& workspace, const Object* before, const Object* after,
                                       std::size_t number);

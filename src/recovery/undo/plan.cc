@@ -81,7 +81,8 @@ class Planner {
     for (const Column& column : writable_columns(present))
       if (find_column(table.columns, column.name) == nullptr) RQ_CHECK(add_later_column(table, column, computed));
     const Compared states = plan_.has_runs ? Compared{kRangeBefore, kRangeAfter} : Compared();
-    RQ_TRY(plan_.tables.emplace_back(), stage_changed_rows(workspace_, states, present, plan_.tables.size() + 1));
+    RQ_TRY(plan_.tables.emplace_back(),
+           stage_changed_rows(workspace_, states, present, plan_.tables.size() + 1, plan_.trusts_keys));
     for (const Column& column : computed)
       for (const StagedRows* const rows : {&plan_.tables.back().old_rows, &plan_.tables.back().new_rows})
         RQ_CHECK(workspace_.run(compose("UPDATE $1 SET $2 = $3 WHERE rq_changed IS NULL",

@@ -45,9 +45,11 @@ Result<> add_table(Workspace& workspace, const Plan& plan, const Object& table, 
     return compose("WHEN NOT $1 AND NOT EXISTS (SELECT 1 FROM $2 t WHERE $3 AND $4) THEN 1",
                    {same_values({column}, "n"), old_rows, same_identity(table), same_values({column}, "n", "t")});
   };
-  const std::string replaced = compose(
-      " WHEN NOT $1 THEN $2",
-      {same_values(table.columns, "n"), plan.trusts_keys ? "0" : inserted_since(table, "u", "n.rq_run")});
+  const std::string is_new = workspace.trace().later_keys.has_rename(table.name)
+                                 ? "1"
+                                 : inserted_since(table, "u", "n.rq_run");
+  const std::string replaced = compose(" WHEN NOT $1 THEN $2",
+                                       {same_values(table.columns, "n"), plan.trusts_keys ? "0" : is_new});
   RQ_TRY(const std::int64_t contested,
          workspace.number(statement(
              "SELECT EXISTS (SELECT 1 FROM temp.old u WHERE coalesce((SELECT CASE $5 ELSE 0 END FROM $2 n WHERE $4), "

@@ -24,26 +24,28 @@ Result<bool> mark_replaced_rows(Workspace& workspace, const Plan& plan, const Ta
         compose("UPDATE $1 AS u SET rq_replaced = 1 WHERE rq_changed NOT NULL AND EXISTS (SELECT 1 FROM $2 AND $3)",
                 {change.old_rows.name, versions, condition}));
   };
-  if (workspace.trace().has_gap()) RQ_CHECK(mark(differs));
+  if (workspace.trace().has_gap() || workspace.trace().later_keys.has_rename(table.name)) RQ_CHECK(mark(differs));
   const std::string has_older_rows = compose("EXISTS (SELECT 1 FROM $1 t WHERE NOT $2)", {table.in(kPresent), is_new});
   RQ_CHECK(mark(compose("$1 AND ($2 OR $3)", {is_new, differs, change.restores_columns ? has_older_rows : "0"})));
   RQ_TRY(const std::int64_t replaced, workspace.number("SELECT changes()"));
   return replaced > 0;
 }
 
-// Whether any row that existed after the writes has been replaced, even one that they did not change.
-Result<bool> has_replaced_row(Workspace& workspace, const Object& table) {
-  RQ_TRY(const std::int64_t found,
-         workspace.number(compose("SELECT EXISTS (SELECT 1 FROM $1 u, $2 t WHERE $3 AND $4 AND NOT $5)",
-                                  {table.in(kAfter), table.in(kPresent),
-                                   inserted_since(table, "t", std::to_string(workspace.trace().runs())),
-                                   same_identity(table), same_values(writable_columns(table))})));
+// Whether any row that existed at the writes has been replaced, even one that they did not change.
+Result<bool> has_replaced_row(Workspace& workspace, const Plan& plan, const Object& table) {
+  const auto since = [&](const char* state, std::int64_t run) {
+    return compose("EXISTS (SELECT 1 FROM $1 u, $2 t WHERE $3 AND $4 AND NOT $5)",
+                   {table.in(state), table.in(kPresent), inserted_since(table, "t", std::to_string(run)),
+                    same_identity(table), same_values(writable_columns(table))});
+  };
+  const bool is_traced_range = plan.has_runs && table.module.empty();
+  RQ_TRY(const std::int64_t found, workspace.number("SELECT " + since(kAfter, workspace.trace().runs()) + " OR " +
+                                                    (is_traced_range ? since(kBefore, 1) : "0")));
   return found != 0;
 }
 
-// Omits the columns that the application keeps updating, if the others tell the last rows apart without their keys.
-Result<Columns> witness_columns(Workspace& workspace, const Object& table) {
-  RQ_TRY(Columns stable, stable_columns(workspace, table, table.key));
+// The columns that the application does not update, if they tell the last rows apart without their keys. Otherwise all.
+Result<Columns> identifying_columns(Workspace& workspace, const Object& table, Columns stable) {
   std::erase_if(stable, [&](const Column& column) { return find_column(table.key, column.name) != nullptr; });
   if (stable.empty()) return table.columns;
   RQ_TRY(const std::int64_t are_distinct,
@@ -57,7 +59,8 @@ Result<Columns> witness_columns(Workspace& workspace, const Object& table) {
 // has been assigned again. If half of the last rows have changed, though, an identical one may be a coincidence.
 // Returns the condition that u has no such witness.
 Result<std::string> lacks_witness(Workspace& workspace, const StagedRows& rows, const Object& table) {
-  RQ_TRY(const Columns columns, witness_columns(workspace, table));
+  RQ_TRY(const Columns stable, stable_columns(workspace, table, table.key));
+  RQ_TRY(const Columns columns, identifying_columns(workspace, table, stable));
   const std::string hash = short_hash(columns), key = quoted_name(table.key.front().name), present = table.in(kPresent);
   std::string witnesses = "(NULL,NULL)";
   RQ_CHECK(workspace.literal_rows(
@@ -75,9 +78,23 @@ Result<std::string> lacks_witness(Workspace& workspace, const StagedRows& rows, 
                  {key, unchanged});
 }
 
+// Stores a hash with each staged row. Returns the condition that `present_row` has another one than u.
+Result<std::string> has_other_hash(Workspace& workspace, const StagedRows& rows, const Object& table,
+                                   const std::string& present_row) {
+  const std::string remaining_rows = compose(
+      "$1 u, $2 t WHERE $3 AND NOT $4",
+      {table.in(kAfter), table.in(kPresent), same_identity(table), inserted_since(table, "t", "1")});
+  RQ_TRY(const Columns stable, equal_columns(workspace, table.columns, remaining_rows));
+  RQ_TRY(const Columns columns, identifying_columns(workspace, table, stable));
+  const std::string hash = compose("(SELECT $1 FROM $2)", {short_hash(columns), present_row});
+  RQ_CHECK(workspace.run(compose("UPDATE $1 AS u SET rq_hash = $2 WHERE rq_changed NOT NULL", {rows.name, hash})));
+  return "ifnull(rq_hash, '') <> " + hash;
+}
+
 }  // namespace
 
-Result<> add_replacement_checks(Workspace& workspace, const Plan& plan, const TableChange& change, Phases& phases) {
+Result<> add_replacement_checks(Workspace& workspace, const Plan& plan, const TableChange& change, Phases& phases,
+                                Report& report) {
   const StagedRows& rows = change.old_rows;
   if (plan.trusts_keys || rows.table.key.empty() || (change.summary.updated == 0 && !change.restores_columns))
     return {};
@@ -86,11 +103,13 @@ Result<> add_replacement_checks(Workspace& workspace, const Plan& plan, const Ta
   Step check{
       .sql = "rq_replaced", .problem = kMayBeReplaced, .rows = &rows, .omits_only_columns = change.restores_columns};
   RQ_TRY(const bool marked, mark_replaced_rows(workspace, plan, change, table));
-  RQ_TRY(const bool application_reuses_keys, marked ? true : has_replaced_row(workspace, table));
+  RQ_TRY(const bool application_reuses_keys, marked ? true : has_replaced_row(workspace, plan, table));
   if (application_reuses_keys) {
-    const std::string hash = compose("(SELECT $1 FROM $2)", {short_hash(table.columns), present_row});
-    RQ_CHECK(workspace.run(compose("UPDATE $1 AS u SET rq_hash = $2 WHERE rq_changed NOT NULL", {rows.name, hash})));
-    check.sql += " OR rq_changed NOT NULL AND ifnull(rq_hash, '') <> " + hash;
+    RQ_TRY(const std::string differs, has_other_hash(workspace, rows, table, present_row));
+    check.sql += " OR rq_changed NOT NULL AND " + differs;
+    report.notes.push_back("keys of " + table.name +
+                           " are reused, so the file may take an updated row for a new one; " +
+                           "if that happens repeatedly, pause the writes to this table");
   } else if (table.reuses_keys) {
     RQ_TRY(const std::string unproven, lacks_witness(workspace, rows, table));
     check.sql += compose(" OR rq_changed NOT NULL AND $1 AND EXISTS (SELECT 1 FROM $2)", {unproven, present_row});

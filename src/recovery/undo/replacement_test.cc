@@ -82,7 +82,7 @@ TEST(UndoReplacement, WithoutACompleteTraceEachChangedRowIsAConflict) {
   EXPECT_EQ(values_in(db), "Ada=new Bo=b Cy=c");
 }
 
-TEST(UndoReplacement, AnotherUndoReplacesNoRow) {
+TEST(UndoReplacement, AnotherUndoReplacesNoRowByRestoringAColumn) {
   TestDatabase db(people("(k INTEGER PRIMARY KEY, $1, w)")),
       other(people("(k INTEGER PRIMARY KEY, $1, w)") + kWrongDrop);
   other.write("ALTER TABLE t DROP w");
@@ -91,6 +91,63 @@ TEST(UndoReplacement, AnotherUndoReplacesNoRow) {
   db.must("ALTER TABLE t DROP w;" + other.script + "UPDATE t SET logins = 1;" + kReuse);
   EXPECT_EQ(skipped_conflicts(db), 1U);
   EXPECT_EQ(values_in(db), "Ada=a Bo=b Di=new");
+}
+
+TEST(UndoReplacement, AnotherUndoCanReuseAKey) {
+  TestDatabase db(people()), other(people() + kWrongUpdate + ";" + kReuse);
+  other.write("DELETE FROM t WHERE k = 3");
+  ASSERT_TRUE(other.undo());
+  db.write(kWrongUpdate);
+  db.must("DELETE FROM t WHERE k = 3;" + other.script);
+  EXPECT_EQ(skipped_conflicts(db), 1U);
+  EXPECT_EQ(values_in(db), "Ada=a Bo=b Di=new");
+}
+
+TEST(UndoReplacement, ALaterValueStaysWithARowWhoseKeyTheMistakeHasChanged) {
+  const std::string copy =
+      "CREATE TABLE s(k INTEGER PRIMARY KEY, name, v DEFAULT 'new', logins DEFAULT 0);"
+      "INSERT INTO s SELECT k % 3 + 1, name, v, 0 FROM t;";
+  const std::string swap = "ALTER TABLE t RENAME TO o; ALTER TABLE s RENAME TO t; ALTER TABLE o RENAME TO s;";
+  for (const std::string& write : Strings{"UPDATE t SET k = -k; UPDATE t SET k = -k % 3 + 1",
+                                          "DELETE FROM t; INSERT INTO t SELECT * FROM s", swap}) {
+    for (const bool is_range : {false, true}) {
+      TestDatabase db(compose("$1$2$3$3", {people(), copy, swap}));
+      EXPECT_TRUE(is_range ? db.write_in_range(write).has_value() : db.write(write).empty());
+      db.must("UPDATE t SET logins = 9 WHERE name = 'Ada'");
+      EXPECT_EQ(skipped_conflicts(db), 3U) << write;
+      EXPECT_EQ(db.rows("SELECT name, logins FROM t ORDER BY 1"), (Strings{"'Ada,9", "'Bo,0", "'Cy,0"})) << write;
+    }
+  }
+}
+
+TEST(UndoReplacement, AReuseBetweenTheRunsOfARangeMakesTheScriptCheckEachRow) {
+  TestDatabase db(people());
+  ASSERT_TRUE(db.write_in_range("UPDATE t SET v = 'new' WHERE k = 1"));
+  db.must(kReuse);
+  ASSERT_TRUE(db.write_in_range("UPDATE t SET v = 'new' WHERE k = 2"));
+  ASSERT_TRUE(db.undo({.skip_conflicts = true}));
+  db.must("REPLACE INTO t(k, name) VALUES(1, 'Ed');" + db.script);
+  EXPECT_EQ(values_in(db), "Bo=b Di=new Ed=new");
+}
+
+TEST(UndoReplacement, AfterAReuseTheUsualUpdatesAreStillNoConflict) {
+  for (const char* const write : {kWrongUpdate, kWrongDrop}) {
+    TestDatabase db(people());
+    db.write(write);
+    db.must(compose("$1; UPDATE t SET logins = 1 WHERE k = 1", {kReuse}));
+    ASSERT_TRUE(db.undo({.skip_conflicts = true}));
+    db.must("UPDATE t SET logins = 2;" + db.script);
+    EXPECT_EQ(values_in(db), "Ada=a Bo=b Di=new");
+  }
+}
+
+TEST(UndoReplacement, ComparesMoreColumnsThanOneQueryCanAggregate) {
+  std::string columns;
+  for (int i = 0; i < 1200; ++i) columns += ", c" + std::to_string(i) + " TEXT";
+  TestDatabase db(people("(k INTEGER PRIMARY KEY, $1" + columns + ")"));
+  db.write(kWrongUpdate);
+  EXPECT_EQ(skipped_conflicts(db), 0U);
+  EXPECT_EQ(values_in(db), "Ada=a Bo=b Cy=c");
 }
 
 TEST(UndoReplacement, InARangeOnlyAKeyThatIsReusedAfterItsRunIsAConflict) {
@@ -126,6 +183,9 @@ TEST(UndoReplacement, FindsNewRowsThatResembleTheOldOnes) {
             "Cy=c X=new Y=new"},
            {plain, kWrongUpdate, kReuse, "REPLACE INTO t(k, name) VALUES(1, 'Ed')", "Bo=b Di=new Ed=new"},
            {plain, kWrongDrop, "REPLACE INTO t(k, name) VALUES(3, 'Cy')", "", "Ada=a Bo=b Cy=new"},
+           {plain + "ALTER TABLE t RENAME TO o; ALTER TABLE o RENAME TO t", kWrongDrop,
+            "REPLACE INTO t(k, name) VALUES(3, 'Cy'); ALTER TABLE t RENAME TO o; ALTER TABLE o RENAME TO t", "",
+            "Ada=a Bo=b Cy=new"},
            {plain, kWrongUpdate, exchange, "", "X=new"},
            {plain + "UPDATE t SET logins = " + long_value, kWrongUpdate, "",
             "DELETE FROM t WHERE k = 3; INSERT INTO t(name, logins) VALUES('Cy', " + long_value + " || 1)",

@@ -71,14 +71,21 @@ std::string inserted_since(const Object& table, const std::string& alias, std::s
                  {quoted_text(table.name), column_list(key_in_table_order(table), alias + "."), run});
 }
 
+std::string inserted_by_runs(const Object& table) {
+  if (table.key.empty() || !table.module.empty()) return "1";
+  return compose("rq_inserted_in($1, $2) > 0", {quoted_text(table.name), column_list(key_in_table_order(table), "u.")});
+}
+
 std::string fingerprint(std::span<const Column> columns, std::string_view alias) {
   constexpr std::size_t kArgumentsMax = 100;
   std::string out = "concat_ws(','";
   for (std::size_t i = 0; i < columns.size(); ++i) {
     if (i > 0 && i % kArgumentsMax == 0) out += ") || concat_ws(',', ';'";
-    // quote() ends a text at its first NUL.
-    out += compose(", iif(typeof($1.$2) = 'text', 't' || hex($1.$2), quote($1.$2))",
-                   {alias, quoted_name(columns[i].name)});
+    // A large value could exceed the limit of a text, and quote() ends a text at its first NUL.
+    out += compose(
+        ", CASE WHEN octet_length($1.$2) > 1000 THEN typeof($1.$2) || sha256(CAST($1.$2 AS BLOB)) "
+        "WHEN typeof($1.$2) = 'text' THEN 't' || hex($1.$2) ELSE quote($1.$2) END",
+        {alias, quoted_name(columns[i].name)});
   }
   return out + ")";
 }

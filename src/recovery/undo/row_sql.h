@@ -24,6 +24,7 @@ std::string same_identity(const Object& table, std::string_view t = "t");
 std::string is_absent(const Object& table, const char* state);
 // Whether the trace allows that a row has got its key after that run. It sees only the keys of ordinary tables.
 std::string inserted_since(const Object& table, const std::string& alias, std::string_view run);
+std::string inserted_by_runs(const Object& table);  // the same for u and the writes to undo
 // Text that is equal for rows with the same values.
 std::string fingerprint(std::span<const Column> columns, std::string_view alias);
 
@@ -34,7 +35,7 @@ std::string fingerprint(std::span<const Column> columns, std::string_view alias)
 //                in the script, and it takes the others from the present row
 //   rq_complete  1 once it has done so
 //   rq_replaced  1 if another row has taken its key; never so in the script
-//   rq_hash      of the whole present row, if the application reuses keys
+//   rq_hash      of the present row, if the application reuses keys
 //   rq_group     see groups.cc; NULL if no other change depends on this one
 //   rq_rowid     if the table has Object::rowid
 //   rq_copies    if the table has no key: for a deleted row, how many identical rows the write left

@@ -43,6 +43,14 @@ void add_removal(const StagedRows& rows, Steps& steps) {
        "could not be deleted", &rows});
 }
 
+void add_reinsertion(const std::string& insert, Phases& phases) {
+  for (const char* const step :
+       {"CREATE TABLE temp.$1(x)", "INSERT INTO temp.$1 VALUES(1)", "$2", "DROP TABLE temp.$1"})
+    phases.rows.push_back({compose(step, {kReinsertionMarker, insert})});
+  phases.postconditions.push_back(
+      {compose("'$1' IN (SELECT name FROM temp.sqlite_schema)", {kReinsertionMarker}), "a statement has failed"});
+}
+
 // OR IGNORE overrides the table's conflict clauses, which could replace a later row. The check names what was ignored.
 void add_restoration(const TableChange& change, Phases& phases) {
   const StagedRows& rows = change.old_rows;
@@ -59,9 +67,13 @@ void add_restoration(const TableChange& change, Phases& phases) {
         "FROM $1)) WHERE NOT rq_update AND (EXISTS (SELECT 1 FROM $3 t WHERE $4) OR rq_n NOT IN (SELECT "
         "max(rq_n) FROM $1 GROUP BY rq_rowid))",
         {rows.name, table.rowid, target, rows.is_at()})});
-  phases.rows.push_back(
-      {compose("INSERT OR IGNORE INTO $1($2$4) SELECT $3$4 FROM $5 WHERE NOT rq_update ORDER BY rq_n",
-               {target, has_rowid ? table.rowid + ", " : "", has_rowid ? "rq_rowid, " : "", names, rows.name})});
+  const auto insert = [&](const char* kind) {
+    return compose(
+        "INSERT OR IGNORE INTO $1($2$4) SELECT $3$4 FROM $5 WHERE NOT rq_update AND $6 ORDER BY rq_n",
+        {target, has_rowid ? table.rowid + ", " : "", has_rowid ? "rq_rowid, " : "", names, rows.name, kind});
+  };
+  phases.rows.push_back({insert("rq_changed IS NULL")});
+  if (change.summary.updated > 0 || change.restores_columns) add_reinsertion(insert("rq_changed NOT NULL"), phases);
   phases.postconditions.push_back({"NOT " + rows.exists(), kViolatesConstraint, &rows});
 }
 
@@ -86,7 +98,7 @@ Result<Steps> make_steps(Workspace& workspace, const Plan& plan, Report& report)
   for (const TableChange& change : plan.tables) {
     const TableSummary& summary = change.summary;
     add_row_preconditions(change, phases.row_checks);
-    RQ_CHECK(add_replacement_checks(workspace, plan, change, phases));
+    RQ_CHECK(add_replacement_checks(workspace, plan, change, phases, report));
     add_merge_steps(workspace, change, phases, report);
     if (change.keeps_table() && summary.inserted + summary.updated > 0) add_removal(change.new_rows, phases.rows);
     if (summary.deleted + summary.updated > 0 || change.restores_columns) add_restoration(change, phases);

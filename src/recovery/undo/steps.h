@@ -39,7 +39,8 @@ Result<> add_database_checks(Workspace& workspace, const Plan& plan, Phases& pha
 Result<> add_foreign_key_checks(Workspace& workspace, const Plan& plan, Phases& phases);
 Result<> add_full_text_steps(Workspace& workspace, const Plan& plan, Phases& phases);
 Result<> add_counter_steps(Workspace& workspace, const Plan& plan, Phases& phases, Report& report);
-Result<> add_replacement_checks(Workspace& workspace, const Plan& plan, const TableChange& change, Phases& phases);
+Result<> add_replacement_checks(Workspace& workspace, const Plan& plan, const TableChange& change, Phases& phases,
+                                Report& report);
 void add_merge_steps(Workspace& workspace, const TableChange& change, Phases& phases, Report& report);
 void add_skip_steps(const Plan& plan, Phases& phases, const Report& report);
 

@@ -11,8 +11,7 @@
 namespace rq::undo {
 namespace {
 
-constexpr std::size_t kPlacesMax = 1'000'000;           // of one table in one run
-constexpr const char* kScriptTable = "rq_undo_checks";  // exists while a script of script.h runs
+constexpr std::size_t kPlacesMax = 1'000'000;  // of one table in one run
 
 using Key = std::vector<sqlite3_value*>;
 
@@ -41,6 +40,17 @@ std::uint64_t hash_of(std::string_view table, std::span<sqlite3_value* const> ke
 
 }  // namespace
 
+void NewKeys::add_rename(std::string_view table) { new_names_.insert(lower_case(table)); }
+
+bool NewKeys::has_rename(std::string_view table) const { return new_names_.contains(lower_case(table)); }
+
+std::int64_t NewKeys::last_run(std::string_view table, std::span<sqlite3_value* const> key) {
+  if (std::exchange(sorted_keys_, keys_.size()) != keys_.size()) std::ranges::sort(keys_, std::greater());
+  const std::uint64_t hash = hash_of(table, key);
+  const auto found = std::ranges::lower_bound(keys_, std::pair(hash, INT64_MAX), std::greater());
+  return found != keys_.end() && found->first == hash ? found->second : 0;
+}
+
 void Trace::begin_run() {
   RQ_ASSERT(!in_run_);
   in_run_ = true;
@@ -56,23 +66,24 @@ void Trace::end_run() {
 
 void Trace::changing(const Change& change) {
   if (runs_ == 0) return;
-  if (std::string_view(change.schema) != "main")
-    may_be_in_undo_ |= change.table != nullptr && std::string_view(change.table) == kScriptTable;
-  else if (change.table == nullptr)
+  if (std::string_view(change.schema) != "main") {
+    may_have_marker_ |= change.table != nullptr && std::string_view(change.table) == kReinsertionMarker;
+  } else if (change.table == nullptr) {
     cleared_ |= in_run_;
-  else if (change.operation == SQLITE_ALTER_TABLE)
-    note_rename(change);
-  else if (in_run_)
-    note_touched(change);
-  else if (change.operation != SQLITE_DELETE && !is_in_undo(change.db))
-    note_key(change);
+  } else if (change.operation == SQLITE_ALTER_TABLE) {
+    current_keys().add_rename(change.table);
+  } else {
+    if (in_run_) note_touched(change);
+    if (change.operation != SQLITE_DELETE && !is_reinserting(change.db)) note_key(change);
+  }
 }
 
-// The rows that an undo inserts have existed before. To restore a column, it inserts all rows of the table again.
-bool Trace::is_in_undo(sqlite3* db) {
-  may_be_in_undo_ = may_be_in_undo_ && sqlite3_table_column_metadata(db, "temp", kScriptTable, nullptr, nullptr,
-                                                                     nullptr, nullptr, nullptr, nullptr) == SQLITE_OK;
-  return may_be_in_undo_;
+bool Trace::is_reinserting(sqlite3* db) {
+  if (!may_have_marker_) return false;
+  const int code = sqlite3_table_column_metadata(db, "temp", kReinsertionMarker, nullptr, nullptr, nullptr, nullptr,
+                                                 nullptr, nullptr);
+  may_have_marker_ = code == SQLITE_OK;
+  return may_have_marker_;
 }
 
 void Trace::note_touched(const Change& change) {
@@ -90,13 +101,6 @@ void Trace::note_touched(const Change& change) {
   if (change.operation != SQLITE_DELETE) add(change.new_rowid, sqlite3_preupdate_new);
 }
 
-void Trace::note_rename(const Change& change) {
-  if (in_run_)
-    touched_[lower_case(change.table)].all = true;
-  else
-    renames_[lower_case(change.table)] = runs_;
-}
-
 void Trace::note_key(const Change& change) {
   const Key key = key_in_hook(change.db, sqlite3_preupdate_new);
   if (key.empty()) return;
@@ -104,21 +108,12 @@ void Trace::note_key(const Change& change) {
   if (std::ranges::count(key, nullptr) + std::ranges::count(old_key, nullptr) > 0) return note_gap();
   const std::uint64_t hash = hash_of(change.table, key);
   if (!old_key.empty() && hash == hash_of(change.table, old_key)) return;
-  keys_.emplace_back(hash, runs_);
+  current_keys().add(hash, runs_);
 }
 
 Trace::Touched Trace::touched(std::string_view table) const {
   const auto found = touched_.find(lower_case(table));
   return cleared_ || found == touched_.end() ? Touched{.all = cleared_} : found->second;
-}
-
-std::int64_t Trace::inserted_after(std::string_view table, std::span<sqlite3_value* const> key) {
-  if (std::exchange(sorted_keys_, keys_.size()) != keys_.size()) std::ranges::sort(keys_, std::greater());
-  const std::uint64_t hash = hash_of(table, key);
-  const auto found = std::ranges::lower_bound(keys_, std::pair(hash, runs_), std::greater());
-  const auto renamed = renames_.find(lower_case(table));
-  return std::max(found != keys_.end() && found->first == hash ? found->second : 0,
-                  renamed != renames_.end() ? renamed->second : 0);
 }
 
 }  // namespace rq::undo

@@ -1,8 +1,8 @@
 // Trace: what a replay reveals about rows, and a comparison of states cannot.
 //
 //   1. During a run of the writes to undo, the rows that it touches. Only these need to be compared.
-//   2. After a run, the keys that other writes give to a row. An earlier row with such a key has been replaced.
-//      Renaming a table gives all keys under its new name to other rows.
+//   2. The keys that writes give to a row, separately for those to undo and for the others. An earlier row with such a
+//      key has been replaced. So have all rows under a name to which a table is renamed.
 //
 // Both err on the safe side: they include changes that were rolled back. The second takes 16 bytes for each key.
 // Threads: one at a time.
@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -22,6 +23,26 @@
 #include "sql/row_observer.h"
 
 namespace rq::undo {
+
+// A script of script.h has this temporary table, with a row, while it inserts rows that it has just removed itself.
+// They keep their identity, also if the script fails.
+inline constexpr const char* kReinsertionMarker = "rq_undo_reinserting";
+
+// Keys are in the order of the table's columns.
+class NewKeys {
+ public:
+  void add(std::uint64_t hash, std::int64_t run) { keys_.emplace_back(hash, run); }
+  void add_rename(std::string_view table);
+
+  // The number of the last run, from 1, in or after which a row got this key; 0: none.
+  std::int64_t last_run(std::string_view table, std::span<sqlite3_value* const> key);
+  bool has_rename(std::string_view table) const;
+
+ private:
+  std::deque<std::pair<std::uint64_t, std::int64_t>> keys_;  // a hash of the table and key, and the run
+  std::size_t sorted_keys_ = 0;
+  std::set<std::string> new_names_;  // in lower case
+};
 
 class Trace final : public sql::RowObserver {
  public:
@@ -41,24 +62,20 @@ class Trace final : public sql::RowObserver {
   std::int64_t runs() const { return runs_; }  // that have begun
   bool has_gap() const { return has_gap_; }
   Touched touched(std::string_view table) const;  // by the last run
-  // The number of the last run, from 1, after which a row got this key; 0: none. The key is in the order of the
-  // columns.
-  std::int64_t inserted_after(std::string_view table, std::span<sqlite3_value* const> key);
+
+  NewKeys undone_keys, later_keys;  // from the runs, and from the other writes
 
  private:
+  NewKeys& current_keys() { return in_run_ ? undone_keys : later_keys; }
   void note_touched(const Change& change);
-  void note_rename(const Change& change);
   void note_key(const Change& change);
-  bool is_in_undo(sqlite3* db);
+  bool is_reinserting(sqlite3* db);
 
   std::int64_t runs_ = 0;
   bool in_run_ = false, has_gap_ = false;
-  bool cleared_ = false;                                     // the run has emptied some table
-  bool may_be_in_undo_ = false;                              // an earlier undo's script has begun
-  std::map<std::string, Touched> touched_;                   // by the table's name in lower case
-  std::deque<std::pair<std::uint64_t, std::int64_t>> keys_;  // a hash of the table and key, and `runs_` at that time
-  std::size_t sorted_keys_ = 0;
-  std::map<std::string, std::int64_t> renames_;  // `runs_` when a table last got this name, in lower case
+  bool may_have_marker_ = false;            // saves the lookup of kReinsertionMarker
+  bool cleared_ = false;                    // the run has emptied some table
+  std::map<std::string, Touched> touched_;  // by the table's name in lower case
 };
 
 }  // namespace rq::undo

@@ -38,11 +38,11 @@ Strings real_forms(double value) {
                            {std::to_string(std::llround(std::ldexp(value, -exponent))), std::to_string(exponent)})};
 }
 
-void call_inserted_after(sqlite3_context* context, int count, sqlite3_value** values) {
+void call_last_run(sqlite3_context* context, int count, sqlite3_value** values) {
   const auto* const table = count == 0 ? nullptr : reinterpret_cast<const char*>(sqlite3_value_text(values[0]));
   if (table == nullptr) return sqlite3_result_error_nomem(context);
-  auto& trace = *static_cast<Trace*>(sqlite3_user_data(context));
-  sqlite3_result_int64(context, trace.inserted_after(table, {values + 1, values + count}));
+  auto& keys = *static_cast<NewKeys*>(sqlite3_user_data(context));
+  sqlite3_result_int64(context, keys.last_run(table, {values + 1, values + count}));
 }
 
 }  // namespace
@@ -53,10 +53,12 @@ Result<> Workspace::open(const Options& options) {
   connection_->arm({.cancellation = options.cancellation});
   RQ_ASSERT(options.trace != nullptr);
   trace_ = options.trace;
-  const int code = sqlite3_create_function(connection_->handle(), "rq_inserted_after", -1,
-                                           SQLITE_UTF8 | SQLITE_DIRECTONLY, trace_, call_inserted_after, nullptr,
-                                           nullptr);
-  if (code != SQLITE_OK) return fail(connection_->error(code));
+  for (const auto& [name, keys] :
+       {std::pair("rq_inserted_in", &trace_->undone_keys), std::pair("rq_inserted_after", &trace_->later_keys)}) {
+    const int code = sqlite3_create_function(connection_->handle(), name, -1, SQLITE_UTF8 | SQLITE_DIRECTONLY, keys,
+                                             call_last_run, nullptr, nullptr);
+    if (code != SQLITE_OK) return fail(connection_->error(code));
+  }
   if (options.case_sensitive_like) RQ_CHECK(run("PRAGMA case_sensitive_like=ON"));
   RQ_TRY(const std::int64_t utf16, number("SELECT encoding <> 'UTF-8' FROM pragma_encoding"));
   utf16_ = utf16 != 0;
