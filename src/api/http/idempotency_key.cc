@@ -26,6 +26,8 @@ bool needs_quotes(char c) { return c == ' ' || c == '"' || c == '\'' || c == '\\
 
 // SHA-256, cut: others' keys and requests must not be met on purpose. OpenSSL's EVP interface would take longer to set
 // up than to hash a short request. Small pieces are gathered first.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
 class Hash {
  public:
   Hash() { RQ_ASSERT(SHA256_Init(&context_) == 1); }
@@ -60,6 +62,7 @@ class Hash {
   std::array<char, 1024> gathered_;  // its first size_ bytes
   std::size_t size_ = 0;
 };
+#pragma GCC diagnostic pop
 
 void add(Hash& hash, const command::ParameterView& parameter) {
   hash.add(parameter.name);
