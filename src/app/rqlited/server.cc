@@ -9,7 +9,6 @@
 #include <filesystem>
 #include <future>
 #include <set>
-#include <thread>
 
 #include "app/rqlited/import.h"
 #include "app/rqlited/service_manager.h"
@@ -46,13 +45,10 @@ tl::unexpected<Error> failed(std::string_view what, const Error& error) {
 
 // The lock outlasts a killed node until the kernel has ended it, and any child that it has just forked.
 Result<io::DirectoryLock> lock_data_directory(const std::string& dir) {
-  constexpr int kAttempts = 40;
-  for (int attempt = 1;; ++attempt) {
-    Result<io::DirectoryLock> lock = io::DirectoryLock::take(dir);
-    if (lock || lock.error().code != Errc::AlreadyExists || attempt == kAttempts) return lock;
-    if (attempt == 1) log::info("rqlited", lock.error().text() + "; waiting 2 s for it to exit");
-    std::this_thread::sleep_for(std::chrono::milliseconds(50));
-  }
+  Result<io::DirectoryLock> lock = io::DirectoryLock::take(dir);
+  if (lock || lock.error().code != Errc::AlreadyExists) return lock;
+  log::info("rqlited", lock.error().text() + "; waiting 2 s for it to exit");
+  return io::DirectoryLock::wait_for(dir, std::chrono::seconds(2));
 }
 
 Result<store::NodeFile> identity_of(io::Disk& disk, const config::Options& options, bool to_import, Rng& rng) {

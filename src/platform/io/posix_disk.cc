@@ -263,6 +263,15 @@ Result<DirectoryLock> DirectoryLock::take(const std::string& dir) {
   return failed("lock", path, number);
 }
 
+Result<DirectoryLock> DirectoryLock::wait_for(const std::string& dir, std::chrono::milliseconds timeout) {
+  constexpr std::chrono::milliseconds kInterval{50};  // flock() has no timeout
+  for (;; timeout -= kInterval) {
+    Result<DirectoryLock> lock = take(dir);
+    if (lock || lock.error().code != Errc::AlreadyExists || timeout.count() <= 0) return lock;
+    std::this_thread::sleep_for(kInterval);
+  }
+}
+
 Result<DirectoryLock> DirectoryLock::share(const std::string& file) {
   const int fd = ::open(file.c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0) return failed("open", file);

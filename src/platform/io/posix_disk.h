@@ -1,6 +1,8 @@
 // The real file system. See disk.h for the contract.
 #pragma once
 
+#include <chrono>
+
 #include "io/disk.h"
 
 namespace rq::io {
@@ -23,6 +25,7 @@ class PosixDisk final : public Disk {
 class DirectoryLock {
  public:
   static Result<DirectoryLock> take(const std::string& dir);  // Errc::AlreadyExists: another process holds it
+  static Result<DirectoryLock> wait_for(const std::string& dir, std::chrono::milliseconds timeout);  // likewise
   // A shared one on a file that others lock; nothing is written. Errc::AlreadyExists: another process holds it
   // exclusively.
   static Result<DirectoryLock> share(const std::string& file);
