@@ -117,10 +117,9 @@ Result<> mark_changed_columns(Workspace& workspace, TableChange& change, bool tr
   const auto statement = [&](std::string_view pattern, const std::string& a = {}, const std::string& b = {}) {
     return compose(pattern, {rows.name, change.new_rows.name, a, b});
   };
-  std::string is_other_row = workspace.trace().undone_keys.has_rename(rows.table.name) ? "1"
-                                                                                       : inserted_by_runs(rows.table);
-  if (trusts_keys) is_other_row = "0";
-  const std::string pairs = statement("$1 u JOIN $2 t USING (rq_n)");
+  const bool was_renamed = workspace.trace().undone_keys.has_rename(rows.table.name);
+  const std::string is_other_row = trusts_keys ? "0" : was_renamed ? "1" : inserted_by_runs(rows.table);
+  const std::string pairs = statement("$1 t JOIN $2 u USING (rq_n)");
   RQ_TRY(const auto kinds, workspace.rows(compose("SELECT min(u.rq_update), max($1) FROM $2", {is_other_row, pairs})));
   const bool all_in_place = kinds[0][0] == "1" && change.summary.inserted + change.summary.deleted == 0;
   change.reassigns_keys = kinds[0][1] == "1";
@@ -129,14 +128,17 @@ Result<> mark_changed_columns(Workspace& workspace, TableChange& change, bool tr
   std::erase_if(changed, [&](const Column& column) { return find_column(equal, column.name) != nullptr; });
   if (all_in_place && !change.reassigns_keys) narrow(rows.table, changed);
   change.new_rows.table = rows.table;
-  std::string sql = statement("UPDATE $1 AS u SET rq_changed = ',' WHERE rq_n IN (SELECT rq_n FROM $2) AND NOT $3;",
-                              is_other_row);
+  std::string sql = statement(
+      "UPDATE $1 SET rq_changed = ',' WHERE rq_n IN (SELECT rq_n FROM $2 u WHERE NOT $3);"
+      "UPDATE $1 SET rq_update = 0 WHERE rq_changed IS NULL;",  // so that the trace of another undo sees a new row
+      is_other_row);
   if (const std::string values = change.values_without_key(); !values.empty())
     sql += statement("UPDATE $1 AS u SET rq_changed = NULL WHERE $3 IN (SELECT $3 FROM $2 u);", values);
   for (const Column& column : changed)
     sql += statement("UPDATE $1 AS u SET rq_changed = u.rq_changed || '$3' FROM $2 t WHERE t.rq_n = u.rq_n AND NOT $4;",
                      rows.position(column.name), same_values({column}));
-  return workspace.run(sql + statement("UPDATE $2 AS u SET rq_changed = t.rq_changed FROM $1 t WHERE t.rq_n = u.rq_n"));
+  return workspace.run(sql + statement("UPDATE $2 AS u SET rq_changed = t.rq_changed, rq_update = t.rq_update "
+                                       "FROM $1 t WHERE t.rq_n = u.rq_n"));
 }
 
 // Whether the write removed columns, also by rebuilding the table, and changed no value in the others.

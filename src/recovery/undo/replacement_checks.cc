@@ -38,9 +38,8 @@ Result<bool> has_replaced_row(Workspace& workspace, const Plan& plan, const Obje
                    {table.in(state), table.in(kPresent), inserted_since(table, "t", std::to_string(run)),
                     same_identity(table), same_values(writable_columns(table))});
   };
-  const bool is_traced_range = plan.has_runs && table.module.empty();
   RQ_TRY(const std::int64_t found, workspace.number("SELECT " + since(kAfter, workspace.trace().runs()) + " OR " +
-                                                    (is_traced_range ? since(kBefore, 1) : "0")));
+                                                    (plan.has_runs ? since(kBefore, 1) : "0")));
   return found != 0;
 }
 
@@ -96,8 +95,8 @@ Result<std::string> has_other_hash(Workspace& workspace, const StagedRows& rows,
 Result<> add_replacement_checks(Workspace& workspace, const Plan& plan, const TableChange& change, Phases& phases,
                                 Report& report) {
   const StagedRows& rows = change.old_rows;
-  if (plan.trusts_keys || rows.table.key.empty() || (change.summary.updated == 0 && !change.restores_columns))
-    return {};
+  RQ_TRY(const std::int64_t partial_rows, workspace.number("SELECT count(rq_changed) FROM " + rows.name));
+  if (plan.trusts_keys || partial_rows == 0) return {};
   const Object& table = *plan.present.find(rows.table);
   const std::string present_row = compose("$1 t WHERE $2", {table.in(kPresent), same_identity(table)});
   Step check{

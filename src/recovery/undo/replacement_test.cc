@@ -120,6 +120,21 @@ TEST(UndoReplacement, ALaterValueStaysWithARowWhoseKeyTheMistakeHasChanged) {
   }
 }
 
+TEST(UndoReplacement, AReplacementIsReversedAsADeletionAndAnInsertion) {
+  const std::string setup = people("(k TEXT PRIMARY KEY COLLATE RTRIM, $1) WITHOUT ROWID");
+  for (const char* const key : {"3", "'3 '"}) {
+    const std::string replace = compose("REPLACE INTO t(k, name) VALUES($1, 'Di')", {key});
+    TestDatabase db(setup), undone(setup + replace);
+    db.write(replace);
+    ASSERT_TRUE(db.undo());
+    EXPECT_EQ(undone.write(db.script), "");
+    for (TestDatabase* const one : {&db, &undone}) {
+      one->must("UPDATE t SET logins = 9");
+      EXPECT_EQ(skipped_conflicts(*one), 1U) << key;
+    }
+  }
+}
+
 TEST(UndoReplacement, AReuseBetweenTheRunsOfARangeMakesTheScriptCheckEachRow) {
   TestDatabase db(people());
   ASSERT_TRUE(db.write_in_range("UPDATE t SET v = 'new' WHERE k = 1"));
@@ -187,7 +202,7 @@ TEST(UndoReplacement, FindsNewRowsThatResembleTheOldOnes) {
             "REPLACE INTO t(k, name) VALUES(3, 'Cy'); ALTER TABLE t RENAME TO o; ALTER TABLE o RENAME TO t", "",
             "Ada=a Bo=b Cy=new"},
            {plain, kWrongUpdate, exchange, "", "X=new"},
-           {plain + "UPDATE t SET logins = " + long_value, kWrongUpdate, "",
+           {compose("$1 UPDATE t SET logins = $2", {plain, long_value}), kWrongUpdate, "",
             "DELETE FROM t WHERE k = 3; INSERT INTO t(name, logins) VALUES('Cy', " + long_value + " || 1)",
             "Ada=a Bo=b Cy=new"},
            {plain, "UPDATE t SET v = 'new' WHERE k < 3", kReuse, "REPLACE INTO t(k, name) VALUES(2, 'Ed')",

@@ -53,7 +53,6 @@ class TableReader {
     for (const Strings& column : columns) add(column[0]);
     if (table_.module == "fts4" && table_.arguments.contains("languageid")) add(table_.argument("languageid"));
     table_.key = {table_.columns.front()};
-    table_.reuses_keys = true;
     return {};
   }
 
