@@ -221,20 +221,20 @@ void run_file(Session& session, const std::string& path, const std::string& enco
 
 void run_scripts(Session& session, const Options& options) {
   if (options.dry_run) session.begin_dry_run();
-  std::optional<std::size_t> rollback;
+  std::size_t rollback = SIZE_MAX;  // none; GCC 12 takes an empty optional for uninitialized here
   for (std::size_t at = 0; at < options.scripts.size() && !session.done(); ++at) {
     const auto& [is_file, text] = options.scripts[at];
     if (at == rollback) {
       session.leave_dry_run();
-      rollback.reset();
+      rollback = SIZE_MAX;
     }
     if (is_file)
       run_file(session, text, options.encoding);
     else
       run_script(session, *TextInput::of_text(text));
-    if (options.dry_run || rollback || session.transaction() == Session::Transaction::None) continue;
-    rollback = matching_rollback(options.scripts, at);
-    if (rollback) session.begin_dry_run();
+    if (options.dry_run || rollback != SIZE_MAX || session.transaction() == Session::Transaction::None) continue;
+    rollback = matching_rollback(options.scripts, at).value_or(SIZE_MAX);
+    if (rollback != SIZE_MAX) session.begin_dry_run();
   }
   if (options.scripts.empty()) run_file(session, "-", options.encoding);
   if (options.dry_run) session.roll_back_dry_run();
