@@ -3,6 +3,7 @@
 import copy
 import re
 import warnings
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -31,6 +32,13 @@ def declared_names(model: Any) -> set[str]:
 
 def _key(field: Any) -> str:
     return folded(strip_quotes(field.column))
+
+
+def _targets(field: Any) -> Iterator[Any]:
+    """The fields from which a foreign key takes its type: its target can be a foreign key too."""
+    while field.remote_field:
+        field = field.target_field
+        yield field
 
 
 class ModelRebuild:
@@ -111,7 +119,7 @@ class ModelRebuild:
     def _follow_parent(self, field: Any, planned: Column, change: Change) -> None:
         """Django rebuilds a child table, without naming a field, after the key of its parent has changed."""
         changed = [(one.model._meta.db_table, one.column) for one in change.fields if hasattr(one, "model")]
-        has_changed = (field.target_field.model._meta.db_table, field.target_field.column) in changed
+        has_changed = any((one.model._meta.db_table, one.column) in changed for one in _targets(field))
         for reference in (one for one in planned.constraints if one.keyword == "REFERENCES"):
             stored = self._table.like(reference)
             differs = len(stored) == 1 and stored[0].parent[1] not in ((), reference.parent[1])

@@ -350,4 +350,5 @@ def _has_one_off_default(field: Any) -> bool:
 def _is_target(field: Any) -> bool:
     """Whether foreign keys may take their type from this field."""
     relations = field.model._meta.related_objects if field.unique else []
-    return field.primary_key or any(getattr(relation, "field_name", None) == field.name for relation in relations)
+    names = field.name, field.attname
+    return field.primary_key or any(getattr(relation, "field_name", None) in names for relation in relations)
