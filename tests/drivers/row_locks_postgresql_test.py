@@ -49,7 +49,8 @@ MANY_ROWS = (
         "UPDATE t SET u = {new} WHERE u = {other} RETURNING *",
         "INSERT INTO part SELECT {new} * 100 + id, id FROM t WHERE id {in_group} RETURNING *",
         "DELETE FROM part WHERE parent = {id} RETURNING *",
-        "INSERT INTO pin VALUES({id})",
+        "INSERT INTO part VALUES({new}, {id})",
+        "INSERT INTO pin SELECT id FROM t WHERE id = {id}",  # with VALUES, it could violate two constraints
         "DELETE FROM pin WHERE id {in_group} RETURNING *",
     ],
     [
