@@ -180,6 +180,12 @@ def test_an_idle_holder_is_rolled_back_only_for_the_exclusive_lock():
             b: {TWO} | a: DROP TABLE u | a: COMMIT | b: COMMIT -> !held the write lock | x: {VALUES} -> 1 0 0""")
 
 
+def test_a_single_write_waits_for_a_locked_parent_although_no_transaction_uses_its_table():
+    with Database(1) as db, db.case(SCHEMA + "; CREATE TABLE child(parent REFERENCES t)"):
+        db.play("""a: SELECT id FROM t WHERE id = 1 FOR UPDATE -> 1 | x: INSERT INTO child VALUES(2)
+            x: INSERT INTO child VALUES(1) -> waits | a: SELECT * FROM child -> 2 | a: COMMIT | x: resumes""")
+
+
 def test_a_single_write_keeps_its_atomicity_and_its_idempotency_key():
     def send():
         writes = ["INSERT INTO t VALUES(NULL, random()), (-abs(random()), julianday()) RETURNING *", ONE]

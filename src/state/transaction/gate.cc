@@ -418,8 +418,11 @@ void Gate::enter(const sql::TableUse& uses, const Mark& compiled, std::function<
   with_state([&](State& state, Calls& calls) {
     sql::TableSet written = uses.written;
     state.doubt(written, compiled);
-    if (state.is_held(written)) {
-      if (share && state.admits_sharing_write()) return calls.push_back(share);
+    const bool must_wait = state.is_held(written);
+    // A table that it only reads can have a parent row that it must lock.
+    if (share && state.admits_sharing_write() && (must_wait || (!written.empty() && state.is_held(uses.used))))
+      return calls.push_back(share);
+    if (must_wait) {
       state.held_back.push_back({uses.written, compiled, std::move(entered), std::move(withdrawn)});
       ++state.stats.held_back_ever;
       return state.end_overdue(*this, calls);

@@ -118,7 +118,7 @@ class Gate {
   std::optional<Pass> enter();
   // `compiled`: taken before `uses` was asked. Told at once, or when the turn ends that it waits for.
   // Once `withdrawn` is true, a write that still waits gets an empty Pass. It may be null, and is called under a lock.
-  // If it would wait only for sharers and could be one of them, `share` is called instead, unless that is null.
+  // If only sharers use its tables and it could be one of them, `share` is called instead, unless that is null.
   void enter(const sql::TableUse& uses, const Mark& compiled, std::function<void(Pass)> entered,
              std::function<bool()> withdrawn = nullptr, const std::function<void()>& share = nullptr);
   // What may change anything at all.
