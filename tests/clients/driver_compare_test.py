@@ -27,7 +27,7 @@ DIFFERENCES = {
 def command(program):
     if LANGUAGE == "go":
         return [f"./{program}"]
-    return java_command({"flows": "Flows", "manual": "Example"}[program])
+    return java_command("Flows") if program == "flows" else ["java", "-cp", "classes:driver.jar", "Example"]
 
 
 def output_of(*arguments):
