@@ -1,5 +1,7 @@
 #include "cluster/peer_door.h"
 
+#include <algorithm>
+
 #include "base/assert.h"
 
 namespace rq::cluster {
@@ -19,6 +21,18 @@ void PeerDoor::receive(transport::CallType type, const std::string& payload, Res
     return responder->reply(fail_without_effect(Errc::NotOpen));
   if (handler == nullptr) return responder->reply(fail_without_effect(Errc::Unsupported, "unknown call"));
   (*handler)(payload, std::move(responder));
+}
+
+// Members apply the cluster secret at different times. Callers retry after NotReady, whereas Unauthorized is final.
+Errc PeerDoor::refusal_of(const pb::Reader& reader) const {
+  const std::vector<replica::Member> members = view_.members();
+  if (members.empty()) return Errc::NotOpen;
+  if (reader.peer_key() == 0 || std::ranges::count(members, RaftId{reader.raft_id()}, &replica::Member::raft_id) == 0)
+    return Errc::Unauthorized;
+  const std::uint64_t own_key = view_.keys().peer_key, public_key = view_.cluster_id();
+  const bool was_just_applied = reader.peer_key() == own_key;
+  const bool one_lacks_secret = reader.peer_key() == public_key || own_key == public_key;
+  return was_just_applied || one_lacks_secret ? Errc::NotReady : Errc::Unauthorized;
 }
 
 // nullopt: the password's hash has to be computed first, on the thread `auth`; then the call comes in once more.

@@ -13,7 +13,8 @@
 //
 // Refusals: Errc::BadRequest if it cannot be parsed; Unauthorized; NotOpen after close(), for a `reader` while no
 // members are known, and before open() for a type that nobody has added yet, so a handler may run before the store is
-// open; Unsupported for a type that nobody added; Busy where too many passwords wait to be checked.
+// open; NotReady for a member while only one of the two nodes has the cluster secret; Unsupported for a type that
+// nobody added; Busy where too many passwords wait to be checked.
 // Threads: add() from any, also while calls come in; receive() on the transport's thread, or on `auth` after a
 // password's hash had to be computed.
 // Handlers must not block. What a handler refers to must outlive the transport's work.
@@ -81,6 +82,7 @@ class PeerDoor {
   void put(transport::CallType type, Handler handler);  // asserts that the type is free
   std::optional<auth::Caller> identify(const pb::Credentials& who, transport::CallType type, const std::string& payload,
                                        const Responder& responder);
+  Errc refusal_of(const pb::Reader& reader) const;
 
   template <class Message>
   void serve(const Call<Message>& call, const std::string& payload, Responder responder) {
@@ -98,7 +100,7 @@ class PeerDoor {
     }
     if constexpr (kOfMember<Message>) {
       if (!view_.is_member(message.reader().peer_key(), RaftId{message.reader().raft_id()}))
-        return responder->reply(fail_without_effect(view_.members().empty() ? Errc::NotOpen : Errc::Unauthorized));
+        return responder->reply(fail_without_effect(refusal_of(message.reader())));
     }
     call.serve(message, std::move(responder));
   }

@@ -150,10 +150,21 @@ TEST_F(PeerDoorTest, WhatIsForMembersIsForMembersOfThisCluster) {
     return refusal(call(door, CallType::Skip, message.SerializeAsString())).code;
   };
   EXPECT_EQ(skip_by(kCluster, 3), Errc::Unauthorized);
-  EXPECT_EQ(skip_by(kCluster + 1, 2), Errc::Unauthorized);
+  EXPECT_EQ(skip_by(0, 2), Errc::Unauthorized);
+  EXPECT_EQ(skip_by(kCluster + 1, 3), Errc::Unauthorized);
+  EXPECT_EQ(skip_by(kCluster + 1, 2), Errc::NotReady);  // the caller may have applied the secret first
   EXPECT_EQ(refusal(call(door, CallType::Skip, "")).code, Errc::Unauthorized);
   EXPECT_EQ(served, 0);
   skip_by(kCluster, 2);
+  EXPECT_EQ(served, 1);
+
+  replica::MembershipRecord record{.cluster_id = kCluster};
+  record.secret = {.peer_key = kCluster + 1};
+  record.members.put({.raft_id = RaftId{2}, .node_id = "n2"});
+  membership_.set(record, {.voters = {RaftId{2}}});
+  EXPECT_EQ(skip_by(kCluster, 2), Errc::NotReady);  // this node has applied it first
+  EXPECT_EQ(skip_by(kCluster, 3), Errc::Unauthorized);
+  EXPECT_EQ(skip_by(kCluster + 2, 2), Errc::Unauthorized);
   EXPECT_EQ(served, 1);
 }
 
