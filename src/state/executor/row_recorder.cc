@@ -93,6 +93,10 @@ void RowRecorder::add_lock(RowLock lock) {
   charge(kBytesPerLock);
 }
 
+void RowRecorder::note_parent(const RowSchema::Table& table, RowLock::Modes modes) {
+  if ((modes & RowLock::kUpdate) != 0 && !table.children.empty()) recording_.locked_parents.insert(&table);
+}
+
 void RowRecorder::charge(std::size_t bytes) {
   recording_.bytes += bytes;
   if (recording_.bytes > options_.bytes_max) stop(Recording::Status::TooLarge);
@@ -138,6 +142,7 @@ void RowRecorder::changing(sqlite3* db, int operation, const char* /*schema*/, c
   };
   if (operation == options_.claim && sqlite3_preupdate_depth(db) == 0)  // not by REPLACE or a foreign key
     add_selected({hash_of(before), RowLock::kUpdate});
+  if (!before.empty()) note_parent(table, modes);
   if (!after.empty()) add_lock({hash_of(after), modes});
   if (!before.empty() && difference.may_change_any(table.key)) {
     add_lock({hash_of(before), modes});
@@ -211,9 +216,11 @@ std::vector<RowLock> RowRecorder::selected_rows(sqlite3_value* keys, int count) 
     const auto key_at = [&](std::size_t i) { return parameter_at(keys, at + i); };
     const auto is_alias = [alias](const std::string& name) { return equal_but_case(name, alias); };
     const bool has_row = key_at(0).kind != pb::Value::KIND_NOT_SET;  // an outer join can lack one
-    if (names.empty() || std::ranges::any_of(names, is_alias))
+    if (names.empty() || std::ranges::any_of(names, is_alias)) {
       locks.push_back(
           {row_hash(*tree->table, key_at), has_row ? kModes.at(options_.locking->strength()) : RowLock::Modes()});
+      note_parent(*tree->table, locks.back().modes);
+    }
     at += tree->table->key.size();
   }
   return locks;

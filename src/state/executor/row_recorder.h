@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <set>
 #include <span>
 #include <vector>
 
@@ -42,7 +43,8 @@ struct Recording {
   std::vector<RowLock> locks;
   std::vector<KeyCheck> checks;
   std::vector<RowChoice> choices;
-  std::size_t bytes = 0;  // about the memory of all that, with the granted locks
+  std::set<const RowSchema::Table*> locked_parents;  // it locks an existing row of each against new children
+  std::size_t bytes = 0;                             // about the memory of all that, with the granted locks
 };
 
 class RowRecorder {
@@ -80,6 +82,7 @@ class RowRecorder {
   std::vector<RowLock> selected_rows(sqlite3_value* keys, int count);
   void add_checks(const RowSchema::Table& table, const Row& before, const Row& after);
   void add_lock(RowLock lock);
+  void note_parent(const RowSchema::Table& table, RowLock::Modes modes);
   void add_selected(RowLock lock);
   [[nodiscard]] bool skips_locked() const;
   void charge(std::size_t bytes);

@@ -166,6 +166,7 @@ class RowSchema::Reader {
       add_queries(key);
       child.parents.push_back(&schema_.foreign_keys_.emplace_back(std::move(key)));
       parent.children.push_back(child.parents.back());
+      parent.child_tables.add(name);
     }
     return {};
   }

@@ -16,6 +16,7 @@
 
 #include "base/result.h"
 #include "command/packed_parameters.h"
+#include "sql/table_set.h"
 
 namespace rq::executor {
 
@@ -50,6 +51,7 @@ class RowSchema {
     bool has_rowid = true;
     Positions primary_key;  // as declared
     std::vector<const ForeignKey*> parents, children;
+    sql::TableSet child_tables;
   };
   struct Tree {  // of a table, or of a unique index
     const Table* table = nullptr;

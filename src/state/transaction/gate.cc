@@ -418,11 +418,8 @@ void Gate::enter(const sql::TableUse& uses, const Mark& compiled, std::function<
   with_state([&](State& state, Calls& calls) {
     sql::TableSet written = uses.written;
     state.doubt(written, compiled);
-    const bool must_wait = state.is_held(written);
-    // A table that it only reads can have a parent row that it must lock.
-    if (share && state.admits_sharing_write() && (must_wait || (!written.empty() && state.is_held(uses.used))))
-      return calls.push_back(share);
-    if (must_wait) {
+    if (state.is_held(written)) {
+      if (share && state.admits_sharing_write()) return calls.push_back(share);
       state.held_back.push_back({uses.written, compiled, std::move(entered), std::move(withdrawn)});
       ++state.stats.held_back_ever;
       return state.end_overdue(*this, calls);
@@ -632,6 +629,13 @@ void Gate::Turn::hold(const sql::TableUse& uses, const std::optional<Mark>& view
     else
       party.hold->tables = uses.used;
   });
+}
+
+void Gate::Turn::hold_unread(const sql::TableSet& tables) {
+  const std::lock_guard lock(gate_.state_->mutex);
+  Party& party = gate_.state_->parties.at(id_);
+  RQ_ASSERT(party.shares != Sharer::No);
+  party.held.used.add(tables);
 }
 
 Gate::Turn::Standing Gate::Turn::set_activity(Activity activity) {

@@ -118,7 +118,7 @@ class Gate {
   std::optional<Pass> enter();
   // `compiled`: taken before `uses` was asked. Told at once, or when the turn ends that it waits for.
   // Once `withdrawn` is true, a write that still waits gets an empty Pass. It may be null, and is called under a lock.
-  // If only sharers use its tables and it could be one of them, `share` is called instead, unless that is null.
+  // If it would wait only for sharers and could be one of them, `share` is called instead, unless that is null.
   void enter(const sql::TableUse& uses, const Mark& compiled, std::function<void(Pass)> entered,
              std::function<bool()> withdrawn = nullptr, const std::function<void()>& share = nullptr);
   // What may change anything at all.
@@ -187,6 +187,8 @@ class Gate::Turn {
   // applied: whether the view of that mark shows them as they are. The third Move of a view holds all tables, so that
   // it is the last. Errc::Timeout: the turn is lost, what was done in it is to be forgotten.
   void hold(const sql::TableUse& uses, const std::optional<Mark>& view, std::function<void(const Result<View>&)> told);
+  // Of a sharer: holds these tables against later writes, without waiting for earlier ones. To read them, call hold().
+  void hold_unread(const sql::TableSet& tables);
   // Of the holder, which begins as Idle. Progressing is Working, and also cancels its earlier idle time for everybody.
   // Yielding is Idle, but if the turn ends by itself, `lost` is not called: the next call here returns Yielded.
   enum class Activity : std::uint8_t { Idle, Yielding, Working, Progressing };

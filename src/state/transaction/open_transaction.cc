@@ -660,7 +660,7 @@ bool OpenTransaction::execute() {
   if (!ran) return abort(ran.error());
   if (*ran) return executed(**std::move(ran));
   is_short_ = false;
-  if (machine_.locks_rows()) row_locks_->end_run(*workspace_.view(), std::nullopt);
+  if (machine_.locks_rows()) row_locks_->end_run(*turn_, *workspace_.view(), std::nullopt);
   return true;
 }
 

@@ -47,7 +47,7 @@ executor::PrivateView::Context OpenTransaction::begin_run() {
 
 // False: the run does not count.
 bool OpenTransaction::end_run(executor::PrivateView::Went went) {
-  const bool counts = row_locks_->end_run(*workspace_.view(), went);
+  const bool counts = row_locks_->end_run(*turn_, *workspace_.view(), went);
   is_short_ = is_short_ && row_locks_->bytes() <= kShortRowLogBytes;
   if (!counts) statement_ = row_locks_->statement();
   if (counts && row_locks_->choices() && !call_->request.session().seed().empty())

@@ -162,7 +162,8 @@ class Client {
   void end_run() {
     const View::Ran ran = *std::exchange(ran_, std::nullopt);
     const bool is_abandoned = leader_.dice.one_in(50);  // as by run_if_short()
-    if (machine_.locks_rows() && !rows_->end_run(*view_, is_abandoned ? std::nullopt : std::optional(ran.went))) {
+    if (machine_.locks_rows() &&
+        !rows_->end_run(*turn_, *view_, is_abandoned ? std::nullopt : std::optional(ran.went))) {
       count("commit during a repeated run", !is_abandoned && applied_at_run_ != leader_.applied());
       count("repeated COMMIT", !is_abandoned && step_.role == Role::Commit);
       return wake();

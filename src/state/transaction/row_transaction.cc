@@ -160,7 +160,7 @@ void RowTransaction::begin_run(View& view) {
   recorder_.emplace(view.writer(), *schema_, shared_.rowids(), std::move(options), recording_);
 }
 
-bool RowTransaction::end_run(View& view, std::optional<View::Went> went) {
+bool RowTransaction::end_run(Gate::Turn& turn, View& view, std::optional<View::Went> went) {
   RQ_ASSERT(!recorder_);
   if (!skips_locked() && recording_.choices.size() > (choices_ ? choices_->size() : 0)) choices_ = recording_.choices;
   if (recording_.status != Recording::Status::Complete) {
@@ -184,7 +184,7 @@ bool RowTransaction::end_run(View& view, std::optional<View::Went> went) {
   const Attempt attempt = commits ? shared_.try_lock_to_commit(owner_, wanted_, {.written = machine_.used().written})
                           : wanted_.size() > 1 ? shared_.table().try_lock(owner_, wanted_, order)
                                                : Attempt::Granted;
-  if (attempt == Attempt::Granted) return accept(view, *went), true;
+  if (attempt == Attempt::Granted) return accept(turn, view, *went), true;
   if (attempt == Attempt::Blocked && text().locking().wait() == Locking::NOWAIT)
     return reject(SQLITE_BUSY, "database is locked: another transaction holds a row of this query (NOWAIT)");
   if (skips_locked()) wait_only_for_other_locks();
@@ -218,7 +218,9 @@ Result<bool> RowTransaction::add_locks_of_foreign_keys(View& view, View::Went we
   return has_parents;
 }
 
-void RowTransaction::accept(View& view, View::Went went) {
+void RowTransaction::accept(Gate::Turn& turn, View& view, View::Went went) {
+  // A single write takes row locks, such as that of its parent, only if its own table is held.
+  for (const auto* const parent : recording_.locked_parents) turn.hold_unread(parent->child_tables);
   const bool lasts = went != View::Went::Failed || view.steps().size() > steps_before_;  // as with OR FAIL
   total_ = {total_.texts + 1, total_.bytes + statement_.ByteSizeLong()};
   const std::size_t savepoints = view.steps().names.size();

@@ -52,7 +52,7 @@ class RowTransaction {
   void begin_run(View& view);                   // Executing
   void stop_recording() { recorder_.reset(); }  // immediately after the view has run the statement
   // `went`: nullopt if the run was abandoned. True: the run counts, and the owner calls Machine::executed().
-  bool end_run(View& view, std::optional<View::Went> went);
+  bool end_run(Gate::Turn& turn, View& view, std::optional<View::Went> went);
 
   [[nodiscard]] const pb::Request& statement() const { return statement_; }
   [[nodiscard]] const Choices& choices() const { return choices_; }  // of the statement that has just counted
@@ -76,7 +76,7 @@ class RowTransaction {
   void woken(const LockTable::Wakeup& wakeup);
   bool repeat(Need need);
   Result<bool> add_locks_of_foreign_keys(View& view, View::Went went);
-  void accept(View& view, View::Went went);
+  void accept(Gate::Turn& turn, View& view, View::Went went);
 
   RowLocks& shared_;
   Machine& machine_;
