@@ -156,6 +156,28 @@ TEST(UndoReplacement, AfterAReuseTheUsualUpdatesAreStillNoConflict) {
   }
 }
 
+TEST(UndoReplacement, UpdatedColumnsAreComparedIfTheOthersMayNotShowAReuse) {
+  for (const char* const reuse : {"3, 'Di', 'new', 0, 30", "0, 'Di', 'new', 0, 99"}) {  // the same seat; a supplied key
+    TestDatabase db(people("(k INTEGER PRIMARY KEY, $1, seat)") +
+                    "INSERT INTO t(k) VALUES(0); UPDATE t SET seat = 10 * k");
+    db.write("UPDATE t SET v = 'new' WHERE k IN (1, 2)");
+    db.must(compose("UPDATE t SET name = 'Al' WHERE k = 1; REPLACE INTO t VALUES($1)", {reuse}));
+    ASSERT_TRUE(db.undo({.skip_conflicts = true}));
+    db.must("REPLACE INTO t VALUES(2, 'Ed', 'new', 0, 20);" + db.script);
+    EXPECT_EQ(db.rows("SELECT v FROM t WHERE k IN (1, 2)"), (Strings{"'a", "'new"})) << reuse;
+  }
+}
+
+TEST(UndoReplacement, TheSummaryNamesTheColumnsThatTheScriptDoesNotCompare) {
+  for (const char* const earlier : {"", kReuse}) {
+    TestDatabase db(people());
+    db.write(kWrongUpdate);
+    db.must(compose("$1; UPDATE t SET logins = 1 WHERE k = 1", {earlier}));
+    const Strings notes = db.undo({.skip_conflicts = true}).value().notes;
+    EXPECT_PRED_FORMAT2(testing::IsSubstring, "differs only in logins,", notes.empty() ? "" : notes.front());
+  }
+}
+
 TEST(UndoReplacement, ComparesMoreColumnsThanOneQueryCanAggregate) {
   std::string columns;
   for (int i = 0; i < 1200; ++i) columns += ", c" + std::to_string(i) + " TEXT";
