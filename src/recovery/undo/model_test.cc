@@ -344,7 +344,10 @@ TEST(UndoModel, ValuesOfRelatedLaterWritesAreNeverOverwrittenOrOrphaned) {
       db.run(generator.writes());
       later = cells_of(db);
       const std::string present = db.dump(), skipping = db.script;
-      has_conflicts = !expect_report(db).conflicts.empty();
+      // The generator supplies its keys, so only the trace can tell a new parent from an updated one.
+      has_conflicts = std::ranges::any_of(expect_report(db).conflicts, [](const Conflict& one) {
+        return !(one.reason.starts_with("refers to") && one.reason.ends_with(kMayBeReplaced));
+      });
       db.script = skipping;
       EXPECT_TRUE(!has_conflicts || (!db.run(strict).empty() && db.dump() == present));
     });

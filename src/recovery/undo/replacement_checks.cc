@@ -1,14 +1,13 @@
 // The script writes single columns into the present row that has a key. These checks find a different row under that
 // key: by the trace up to the present state, and by hashes of rows from then until the script runs.
+#include <algorithm>
+#include <iterator>
+
+#include "undo/row_hashes.h"
 #include "undo/steps.h"
 
 namespace rq::undo {
 namespace {
-
-constexpr const char* kWitnessRows = "50";
-
-// Of the row t.
-std::string short_hash(const Columns& columns) { return "substr(sha256(" + fingerprint(columns, "t") + "), 1, 16)"; }
 
 // A row that is identical to what the writes left counts as the same one. That says too little without a dropped
 // column, unless the whole table was loaded again. Returns whether the trace shows a replaced row.
@@ -49,30 +48,21 @@ Result<bool> has_replaced_row(Workspace& workspace, const Plan& plan, const Obje
   return found != 0;
 }
 
-Columns except_columns(Columns columns, const Columns& omitted) {
-  std::erase_if(columns, [&](const Column& column) { return find_column(omitted, column.name) != nullptr; });
-  return columns;
+// The first of these that identifies a row without the `kept` columns: the columns that the application does not
+// update, those with the unique columns, or all.
+Result<Columns> identifying_columns(Workspace& workspace, const Object& table, const Columns& stable,
+                                    const Columns& kept = {}) {
+  Columns with_unique = stable;
+  std::ranges::copy_if(except_columns(table.columns, stable), std::back_inserter(with_unique), &Column::unique);
+  for (const Columns& columns : {stable, with_unique}) {
+    RQ_TRY(const bool identify, tell_last_rows_apart(workspace, table, except_columns(columns, kept)));
+    if (identify) return columns;
+  }
+  return table.columns;
 }
 
-Result<bool> tell_last_rows_apart(Workspace& workspace, const Object& table, const Columns& columns) {
-  const Columns values = except_columns(columns, table.key);
-  if (values.empty()) return false;
-  RQ_TRY(const std::int64_t are_distinct,
-         workspace.number(compose(
-             "SELECT count(DISTINCT h) = max(count(*), 2) FROM (SELECT $1 AS h FROM $2 t ORDER BY $3 DESC LIMIT $4)",
-             {short_hash(values), table.in(kPresent), column_list(table.key, "t."), kWitnessRows})));
-  return are_distinct != 0;
-}
-
-// The columns that the application does not update, if they identify a row without its key. Otherwise all.
-Result<Columns> witness_columns(Workspace& workspace, const Object& table) {
-  RQ_TRY(const Columns stable, stable_columns(workspace, table, table.key));
-  RQ_TRY(const bool identify, tell_last_rows_apart(workspace, table, stable));
-  return identify ? stable : table.columns;
-}
-
-// The same after a reuse. A column that the new rows have kept does not identify a row. If the application supplies old
-// keys, any column may follow from the key.
+// A column that the new rows have kept does not identify a row. If the application supplies old keys, any column may
+// follow from the key.
 Result<Columns> columns_after_reuse(Workspace& workspace, const Plan& plan, const Object& table) {
   if (!table.reuses_keys) return table.columns;
   const std::string remaining_rows = compose(
@@ -83,40 +73,9 @@ Result<Columns> columns_after_reuse(Workspace& workspace, const Plan& plan, cons
   RQ_TRY(const bool supplies_keys, has_replaced_row(workspace, plan, table, is_below_older_row));
   if (supplies_keys) return table.columns;
   RQ_TRY(const Columns stable, equal_columns(workspace, table.columns, remaining_rows));
-  RQ_TRY(const Columns kept, equal_columns(workspace, stable, replaced_rows(table, kAfter, workspace.trace().runs())));
-  RQ_TRY(const bool identify, tell_last_rows_apart(workspace, table, except_columns(stable, kept)));
-  return identify ? stable : table.columns;
-}
-
-void note_omitted_columns(const Object& table, const Columns& hashed, Report& report) {
-  const Columns omitted = except_columns(table.columns, hashed);
-  if (omitted.empty()) return;
-  report.notes.push_back(compose(
-      "if a row of $1 is deleted before you apply the file, and a new row with its key differs only in $2, the file "
-      "treats it as the old row",
-      {table.name, list_of(omitted, ", ", [](const Column& column) { return column.name; })}));
-}
-
-// SQLite gives a new row the key after the highest one. So a row that is still there shows that no key up to its own
-// has been assigned again. If half of the last rows have changed, though, an identical one may be a coincidence.
-// Returns the condition that u has no such witness.
-Result<std::string> lacks_witness(Workspace& workspace, const StagedRows& rows, const Object& table,
-                                  const Columns& columns) {
-  const std::string hash = short_hash(columns), key = quoted_name(table.key.front().name), present = table.in(kPresent);
-  std::string witnesses = "(NULL,NULL)";
-  RQ_CHECK(workspace.literal_rows(
-      compose("SELECT $1, $2 FROM $3 t WHERE $1 IN (SELECT $1 FROM $3 ORDER BY 1 DESC LIMIT $5) OR $1 IN (SELECT $1 "
-              "FROM $4 WHERE rq_changed NOT NULL ORDER BY 1 DESC LIMIT $5)",
-              {key, hash, present, rows.name, kWitnessRows}),
-      [&](std::string_view values) {
-        witnesses.append(",(").append(values) += ')';
-        return Result<>();
-      }));
-  const std::string unchanged = compose(
-      "SELECT iif($1 = w.column2, w.column1, NULL) AS k FROM (VALUES $2) w CROSS JOIN $3 t WHERE t.$4 = w.column1",
-      {hash, witnesses, present, key});
-  return compose("iif(u.$1 <= (SELECT max(k) FROM ($2) HAVING 2 * count(k) > count(*)) OR u.$1 IN ($2), 0, 1)",
-                 {key, unchanged});
+  const std::string replaced = replaced_rows(table, kAfter, workspace.trace().runs());
+  RQ_TRY(const Columns kept, equal_columns(workspace, table.columns, replaced));
+  return identifying_columns(workspace, table, stable, kept);
 }
 
 // Stores a hash with each staged row. Returns the condition that `present_row` has another one than u.
@@ -136,8 +95,7 @@ Result<> add_replacement_checks(Workspace& workspace, const Plan& plan, const Ta
   if (plan.trusts_keys || partial_rows == 0) return {};
   const Object& table = *plan.present.find(rows.table);
   const std::string present_row = compose("$1 t WHERE $2", {table.in(kPresent), same_identity(table)});
-  Step check{
-      .sql = "rq_replaced", .problem = kMayBeReplaced, .rows = &rows, .omits_only_columns = change.restores_columns};
+  Step check{.sql = "rq_replaced", .problem = kMayBeReplaced};
   RQ_TRY(const bool marked, mark_replaced_rows(workspace, plan, change, table));
   RQ_TRY(const bool application_reuses_keys, marked ? true : has_replaced_row(workspace, plan, table));
   if (application_reuses_keys) {
@@ -149,13 +107,15 @@ Result<> add_replacement_checks(Workspace& workspace, const Plan& plan, const Ta
                            " are reused, so the file may take an updated row for a new one; " +
                            "if that happens repeatedly, pause the writes to this table");
   } else if (table.reuses_keys) {
-    RQ_TRY(const Columns columns, witness_columns(workspace, table));
+    RQ_TRY(const Columns stable, stable_columns(workspace, table, table.key));
+    RQ_TRY(const Columns columns, identifying_columns(workspace, table, stable));
     note_omitted_columns(table, columns, report);
-    RQ_TRY(const std::string unproven, lacks_witness(workspace, rows, table, columns));
+    const std::string keys = compose("SELECT $1 FROM $2 WHERE rq_changed NOT NULL",
+                                     {column_list(table.key), rows.name});
+    RQ_TRY(const std::string unproven, lacks_witness(workspace, table, columns, {keys, "u"}));
     check.sql += compose(" OR rq_changed NOT NULL AND $1 AND EXISTS (SELECT 1 FROM $2)", {unproven, present_row});
   }
-  // A dropped column is checked before the later rows are staged. An omitted row then becomes one of those.
-  (change.restores_columns ? phases.preconditions : phases.row_checks).push_back(check);
+  add_check_of_old_rows(change, check, phases);
   return {};
 }
 

@@ -174,8 +174,65 @@ TEST(UndoReplacement, TheSummaryNamesTheColumnsThatTheScriptDoesNotCompare) {
     db.write(kWrongUpdate);
     db.must(compose("$1; UPDATE t SET logins = 1 WHERE k = 1", {earlier}));
     const Strings notes = db.undo({.skip_conflicts = true}).value().notes;
-    EXPECT_PRED_FORMAT2(testing::IsSubstring, "differs only in logins,", notes.empty() ? "" : notes.front());
+    EXPECT_PRED_FORMAT2(testing::IsSubstring, "differs only in column logins,", notes.empty() ? "" : notes.front());
   }
+}
+
+TEST(UndoReplacement, AUniqueColumnIdentifiesRowsAlthoughOneWasRenamed) {
+  TestDatabase db(people() + "CREATE UNIQUE INDEX i ON t(name)");
+  db.write(kWrongDrop);
+  db.must(compose("$1; UPDATE t SET name = 'Al', logins = 1 WHERE k = 1", {kReuse}));
+  ASSERT_TRUE(db.undo({.skip_conflicts = true}));
+  db.must("UPDATE t SET logins = 2;" + db.script);
+  EXPECT_EQ(values_in(db), "Al=a Bo=b Di=new");
+}
+
+constexpr const char* kCards =
+    "CREATE TABLE card(no PRIMARY KEY, owner REFERENCES t); INSERT INTO card SELECT v, k FROM t";
+constexpr const char* kOwners = "SELECT group_concat(name || '=' || no, ' ' ORDER BY no) FROM card JOIN t ON k = owner";
+
+TEST(UndoReplacement, ANewParentDoesNotGetTheChildrenOfTheOldOne) {
+  for (const char* const write : {"DELETE FROM card", "UPDATE card SET owner = NULL", "DROP TABLE card"}) {
+    for (const auto& [earlier, later] : {std::pair(kReuse, ""), {"", kReuse}}) {
+      TestDatabase db(people() + kCards);
+      db.write(write);
+      db.must(compose("$1; ALTER TABLE t ADD w; UPDATE t SET logins = 1", {earlier}));
+      ASSERT_TRUE(db.undo({.skip_conflicts = true}));
+      db.must(compose("$1; UPDATE t SET logins = 2; $2", {later, db.script}));
+      EXPECT_EQ(db.rows(kOwners), Strings{"'Ada=a Bo=b"}) << write << later;
+    }
+  }
+}
+
+TEST(UndoReplacement, FindsANewParentForADroppedColumnAndUnderAUniqueValue) {
+  TestDatabase dropped(people() + kCards);
+  dropped.write("ALTER TABLE card DROP owner");
+  dropped.must(kReuse);
+  EXPECT_EQ(skipped_conflicts(dropped), 1U);
+  EXPECT_EQ(dropped.rows(kOwners), Strings{"'Ada=a Bo=b"});
+
+  TestDatabase db(people("(k INTEGER PRIMARY KEY, $1, UNIQUE(name))") +
+                  "CREATE TABLE card(owner REFERENCES t(name)); INSERT INTO card VALUES('Ada'), ('Cy')");
+  db.write("DELETE FROM card");
+  db.must("UPDATE OR REPLACE t SET name = 'Cy' WHERE k = 2");
+  EXPECT_EQ(skipped_conflicts(db), 1U);
+  EXPECT_EQ(db.rows("SELECT owner FROM card"), Strings{"'Ada"});
+}
+
+TEST(UndoReplacement, InARangeEachChildNeedsTheParentOfItsRun) {
+  TestDatabase db(people() + kCards);
+  ASSERT_TRUE(db.write_in_range("DELETE FROM card"));
+  db.must(compose("$1; INSERT INTO card VALUES('d', 3)", {kReuse}));
+  ASSERT_TRUE(db.write_in_range("DELETE FROM card"));
+  db.must("UPDATE t SET logins = 1");
+  EXPECT_EQ(skipped_conflicts(db), 1U);
+  EXPECT_EQ(db.rows(kOwners), Strings{"'Ada=a Bo=b Di=d"});
+}
+
+TEST(UndoReplacement, TheSummarySaysThatChildrenStayWithTheKeyOfAReplacedParent) {
+  TestDatabase db(people() + kCards);
+  db.write("REPLACE INTO t(k, name) VALUES(3, 'Di')");
+  EXPECT_PRED_FORMAT2(testing::IsSubstring, "later rows of card", db.undo().value().notes.at(0));
 }
 
 TEST(UndoReplacement, ComparesMoreColumnsThanOneQueryCanAggregate) {

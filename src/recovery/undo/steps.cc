@@ -91,6 +91,13 @@ void add_schema_steps(const Plan& plan, Phases& phases) {
 
 }  // namespace
 
+// A dropped column is checked before the later rows are staged. An omitted row then becomes one of those.
+void add_check_of_old_rows(const TableChange& change, Step check, Phases& phases) {
+  check.rows = &change.old_rows;
+  check.omits_only_columns = change.restores_columns;
+  (change.restores_columns ? phases.preconditions : phases.row_checks).push_back(std::move(check));
+}
+
 Result<Steps> make_steps(Workspace& workspace, const Plan& plan, Report& report) {
   Phases phases;
   RQ_CHECK(add_database_checks(workspace, plan, phases));
@@ -106,6 +113,7 @@ Result<Steps> make_steps(Workspace& workspace, const Plan& plan, Report& report)
   RQ_CHECK(add_full_text_steps(workspace, plan, phases));
   RQ_CHECK(add_counter_steps(workspace, plan, phases, report));
   RQ_CHECK(add_foreign_key_checks(workspace, plan, phases));
+  if (!plan.trusts_keys) RQ_CHECK(add_parent_checks(workspace, plan, phases, report));
   if (plan.skips_conflicts) add_skip_steps(plan, phases, report);
   Steps steps;
   for (const Steps* const phase :

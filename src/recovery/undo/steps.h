@@ -30,6 +30,7 @@ struct Phases {
       postconditions;
   Steps forecasts;  // not a phase: checks that find, before any change, rows that would fail a postcondition
 };
+void add_check_of_old_rows(const TableChange& change, Step check, Phases& phases);
 
 // Adds the changes of counters, and notes, to the report.
 Result<Steps> make_steps(Workspace& workspace, const Plan& plan, Report& report);
@@ -41,6 +42,7 @@ Result<> add_full_text_steps(Workspace& workspace, const Plan& plan, Phases& pha
 Result<> add_counter_steps(Workspace& workspace, const Plan& plan, Phases& phases, Report& report);
 Result<> add_replacement_checks(Workspace& workspace, const Plan& plan, const TableChange& change, Phases& phases,
                                 Report& report);
+Result<> add_parent_checks(Workspace& workspace, const Plan& plan, Phases& phases, Report& report);
 void add_merge_steps(Workspace& workspace, const TableChange& change, Phases& phases, Report& report);
 void add_skip_steps(const Plan& plan, Phases& phases, const Report& report);
 

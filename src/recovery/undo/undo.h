@@ -38,7 +38,7 @@ struct TableSummary {
   std::int64_t inserted = 0, updated = 0, deleted = 0, conflicts = 0;
 };
 
-inline constexpr const char* kMayBeReplaced = "may have been replaced by a new row with this key";
+inline constexpr const char* kMayBeReplaced = "may have been replaced by a new row with this key";  // ends a reason
 
 struct Conflict {
   std::string table, row, reason;  // `row` is its key, such as "id=7"

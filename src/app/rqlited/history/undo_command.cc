@@ -98,8 +98,9 @@ std::string report_text(const undo::Report& report, const history::Mark& present
     if (count > kListedMax)
       add("conflict: " + std::to_string(count - kListedMax) + " more rows of " + table.name + "; -json lists all");
   }
-  if (std::ranges::count(report.conflicts, undo::kMayBeReplaced, &undo::Conflict::reason) > 0)
-    add("note: if your application never gives a key to a different row, add -trust-keys");
+  if (std::ranges::any_of(report.conflicts, [](const auto& one) { return one.reason.ends_with(undo::kMayBeReplaced); }))
+    add("note: if these are the same rows, rewritten by REPLACE or a migration, add -trust-keys; if they are new rows, "
+        "that would give them the data of the old ones");
   for (const std::string& note : report.notes) add("note: " + note);
   return text + "Checked against the later writes up to " + describe(present) + ".";
 }
