@@ -329,6 +329,16 @@ Strings cells_of(TestDatabase& db) {
   return cells;
 }
 
+// The generator supplies its keys, so an earlier script cannot tell a new parent from an updated one.
+bool has_visible_conflicts(TestDatabase& db) {
+  const auto is_new_parent = [](const Conflict& one) {
+    return one.reason.starts_with("refers to") && one.reason.ends_with(kMayBeReplaced);
+  };
+  Report report = expect_report(db);
+  if (std::ranges::any_of(report.conflicts, is_new_parent)) report = expect_report(db, {.trust_keys = true});
+  return !report.conflicts.empty();
+}
+
 TEST(UndoModel, ValuesOfRelatedLaterWritesAreNeverOverwrittenOrOrphaned) {
   for_each_seed(100, [](Generator& generator, const std::string& setup) {
     TestDatabase db("");
@@ -344,10 +354,7 @@ TEST(UndoModel, ValuesOfRelatedLaterWritesAreNeverOverwrittenOrOrphaned) {
       db.run(generator.writes());
       later = cells_of(db);
       const std::string present = db.dump(), skipping = db.script;
-      // The generator supplies its keys, so only the trace can tell a new parent from an updated one.
-      has_conflicts = std::ranges::any_of(expect_report(db).conflicts, [](const Conflict& one) {
-        return !(one.reason.starts_with("refers to") && one.reason.ends_with(kMayBeReplaced));
-      });
+      has_conflicts = has_visible_conflicts(db);
       db.script = skipping;
       EXPECT_TRUE(!has_conflicts || (!db.run(strict).empty() && db.dump() == present));
     });
