@@ -118,7 +118,7 @@ Result<> mark_changed_columns(Workspace& workspace, TableChange& change, bool tr
     return compose(pattern, {rows.name, change.new_rows.name, a, b});
   };
   const bool was_renamed = workspace.trace().undone_keys.has_rename(rows.table.name);
-  const std::string is_other_row = trusts_keys ? "0" : was_renamed ? "1" : inserted_by_runs(rows.table);
+  const std::string is_other_row = trusts_keys ? "0" : was_renamed ? "1" : inserted_by_runs(rows.table, "u");
   const std::string pairs = statement("$1 t JOIN $2 u USING (rq_n)");
   RQ_TRY(const auto kinds, workspace.rows(compose("SELECT min(u.rq_update), max($1) FROM $2", {is_other_row, pairs})));
   const bool all_in_place = kinds[0][0] == "1" && change.summary.inserted + change.summary.deleted == 0;

@@ -219,6 +219,37 @@ TEST(UndoReplacement, FindsANewParentForADroppedColumnAndUnderAUniqueValue) {
   EXPECT_EQ(db.rows("SELECT owner FROM card"), Strings{"'Ada"});
 }
 
+TEST(UndoReplacement, FindsANewParentAfterARenameAndInASkippedTable) {
+  for (const char* const later : {"ALTER TABLE t RENAME TO s; REPLACE INTO s VALUES(3, 'Di', 'c', 0)",
+                                  "ALTER TABLE t RENAME k TO j; REPLACE INTO t VALUES(3, 'Di', 'c', 0)",
+                                  "ALTER TABLE t RENAME name TO n; REPLACE INTO t VALUES(3, 'Di', 'c', 0)"}) {
+    TestDatabase db(people() + kCards);
+    db.write("DELETE FROM card");
+    db.must(later);
+    EXPECT_EQ(skipped_conflicts(db), 1U) << later;
+  }
+  TestDatabase db(people() + kCards);
+  db.write(compose("DELETE FROM card; $1", {kReuse}));
+  EXPECT_EQ(db.undo({.skip_tables = {"t"}}).value().conflicts.size(), 1U);
+}
+
+TEST(UndoReplacement, AParentKeepsItsChildrenAfterARebuildOrIfItsUniqueValuesRemain) {
+  const std::string unique = people("(k INTEGER PRIMARY KEY, $1, UNIQUE(name))");
+  for (const auto& [setup, later] :
+       {std::pair(unique + "CREATE UNIQUE INDEX i ON t(lower(name));", ""),
+        {unique, "REPLACE INTO t SELECT k, name, v, 1 FROM t"},
+        {people(),
+         "CREATE TABLE s(k INTEGER PRIMARY KEY, name, v, logins); INSERT INTO s SELECT k, name, v, 1 FROM t;"
+         "DROP TABLE t; ALTER TABLE s RENAME TO t"}}) {
+    TestDatabase db(setup + kCards);
+    db.write("DELETE FROM card");
+    db.must(later);
+    ASSERT_TRUE(db.undo());
+    EXPECT_EQ(db.run("UPDATE t SET logins = 2 WHERE k = 3;" + db.script), "");
+    EXPECT_EQ(db.rows(kOwners), Strings{"'Ada=a Bo=b Cy=c"}) << later;
+  }
+}
+
 TEST(UndoReplacement, InARangeEachChildNeedsTheParentOfItsRun) {
   TestDatabase db(people() + kCards);
   ASSERT_TRUE(db.write_in_range("DELETE FROM card"));

@@ -24,7 +24,7 @@ Result<bool> tell_last_rows_apart(Workspace& workspace, const Object& table, con
 }
 
 void note_omitted_columns(const Object& table, const Columns& hashed, Report& report) {
-  const Columns omitted = except_columns(table.columns, hashed);
+  const Columns omitted = except_columns(except_columns(table.columns, table.key), hashed);
   const std::string note = compose(
       "if a row of $1 is deleted before you apply the file, and a new row with its key differs only in $2 $3, the "
       "file treats it as the old row",

@@ -9,6 +9,12 @@ std::string key_part(const Object& table, const Column& part) {
   return quoted_name(part.name) + (own ? "" : " COLLATE " + quoted_name(part.collation));
 }
 
+std::string is_traced(const char* function, const Object& table, const std::string& alias, std::string_view run) {
+  if (table.key.empty() || !table.module.empty()) return "1";
+  return compose("$1($2, $3) >= $4",
+                 {function, quoted_text(table.name), column_list(key_in_table_order(table), alias + "."), run});
+}
+
 }  // namespace
 
 std::string column_list(const Columns& columns, std::string_view prefix) {
@@ -66,14 +72,11 @@ std::string is_absent(const Object& table, const char* state) {
 }
 
 std::string inserted_since(const Object& table, const std::string& alias, std::string_view run) {
-  if (table.key.empty() || !table.module.empty()) return "1";
-  return compose("rq_inserted_after($1, $2) >= $3",
-                 {quoted_text(table.name), column_list(key_in_table_order(table), alias + "."), run});
+  return is_traced("rq_inserted_after", table, alias, run);
 }
 
-std::string inserted_by_runs(const Object& table) {
-  if (table.key.empty() || !table.module.empty()) return "1";
-  return compose("rq_inserted_in($1, $2) > 0", {quoted_text(table.name), column_list(key_in_table_order(table), "u.")});
+std::string inserted_by_runs(const Object& table, const std::string& alias) {
+  return is_traced("rq_inserted_in", table, alias, "1");
 }
 
 std::string fingerprint(std::span<const Column> columns, std::string_view alias) {

@@ -24,7 +24,7 @@ std::string same_identity(const Object& table, std::string_view t = "t");
 std::string is_absent(const Object& table, const char* state);
 // Whether the trace allows that a row has got its key after that run. It sees only the keys of ordinary tables.
 std::string inserted_since(const Object& table, const std::string& alias, std::string_view run);
-std::string inserted_by_runs(const Object& table);  // the same for u and the writes to undo
+std::string inserted_by_runs(const Object& table, const std::string& alias);  // the same for the writes to undo
 // Text that is equal for rows with the same values.
 std::string fingerprint(std::span<const Column> columns, std::string_view alias);
 
