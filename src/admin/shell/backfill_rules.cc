@@ -115,9 +115,11 @@ class Analysis {
   // Empty unless it is a column of the table. In an UPDATE, a row of FROM can be joined to any changed row.
   [[nodiscard]] std::string key_of(const std::optional<Column>& column, Terms scope) const {
     const std::optional<Change> change = terms::change_of(scope);
-    const std::vector<terms::Source> tables = change && change->verb != "insert"
-                                                  ? std::vector{terms::Source{change->table, change->alias}}
-                                                  : terms::sources(terms::clause(scope, "from"));
+    std::vector<terms::Source> tables;
+    if (change && change->verb != "insert")
+      tables.push_back({change->table, change->alias});
+    else
+      tables = terms::sources(terms::clause(scope, "from"));
     const auto own = std::ranges::find(tables, facts_.table(), &terms::Source::table);
     if (!column || own == tables.end() || (!column->qualifier.empty() && column->qualifier != own->alias)) return {};
     return facts_.key(column->name);
