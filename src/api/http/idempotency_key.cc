@@ -55,8 +55,7 @@ class Hash {
       pass_on({gathered_.data(), std::exchange(size_, 0)});
       if (bytes.size() > gathered_.size()) return pass_on(bytes);
     }
-    std::memcpy(gathered_.data() + size_, bytes.data(), bytes.size());
-    size_ += bytes.size();
+    size_ += bytes.copy(gathered_.data() + size_, bytes.size());
   }
   SHA256_CTX context_;
   std::array<char, 1024> gathered_;  // its first size_ bytes
