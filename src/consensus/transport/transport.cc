@@ -833,7 +833,7 @@ void TransportImpl::send_call(std::uint32_t id, const std::shared_ptr<Link>& lin
 void TransportImpl::call_link_ended(const std::string& addr, const std::shared_ptr<Link>& link,
                                     const std::string& why) {
   std::erase(pools_[addr].links, link);
-  pools_[addr].ended = true;
+  if (link->heard) pools_[addr].ended = true;  // a process that is exiting can still accept the replacement
   {
     const std::lock_guard lock(mutex_);
     stats_[addr] = {addr, 0, static_cast<int>(pools_[addr].links.size()), 64};
