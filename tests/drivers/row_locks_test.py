@@ -182,8 +182,9 @@ def test_an_idle_holder_is_rolled_back_only_for_the_exclusive_lock():
 
 def test_a_single_write_waits_for_a_locked_parent_although_no_transaction_uses_its_table():
     schema = SCHEMA + "; CREATE TABLE child(parent REFERENCES t); ALTER TABLE t ADD u; CREATE UNIQUE INDEX i ON t(u)"
+    select = "SELECT id FROM t WHERE id = 1 FOR UPDATE -> 1"
     with Database(1) as db:
-        for lock in (CLAIM, f"UPDATE t SET v = 1 WHERE id IN ({CLAIM})", "UPDATE t SET u = 1 WHERE id = 1"):
+        for lock in (select, CLAIM, f"UPDATE t SET v = 1 WHERE id IN ({CLAIM})", "UPDATE t SET u = 1 WHERE id = 1"):
             with db.case(schema):
                 db.play(f"""a: {lock} | x: INSERT INTO child VALUES(2) | x: INSERT INTO child VALUES(1) -> waits
                     a: SELECT * FROM child -> 2 | a: COMMIT | x: resumes""")
