@@ -44,6 +44,11 @@ def slow(seconds, value):
     return SERIES % f" LIMIT {rows}" + f"INSERT INTO t SELECT {value} FROM g WHERE i={rows}"
 
 
+def gated(gate, seconds=0.01):
+    """Inserts 1, but not before that file exists. The server can be much faster than slow() expects."""
+    return slow(seconds, 1) + f" AND await('{gate}')"
+
+
 def insert(value):
     return f"INSERT INTO t VALUES({value})"
 
@@ -192,12 +197,13 @@ def test_a_write_that_needs_too_much_memory_is_stopped():
 
 
 def test_a_long_write_runs_once():
-    with cluster(3) as c:
-        leader = c.leader()
+    with cluster(3, ["-extensions-path", SAMPLE]) as c:
+        leader, gate = c.leader(), Path(c.base) / "gate"
         before = leader.applied()
-        write = background.submit(errors, leader, [slow(float(os.environ.get("RQ_LONG_SECONDS", "1")), 1)])
+        write = background.submit(errors, leader, [gated(gate, float(os.environ.get("RQ_LONG_SECONDS", "1")))])
         wait_held([leader], before + 1)
         later = background.submit(errors, leader, [insert(2)])
+        gate.touch()
         assert (write.result(), later.result(), values(leader)) == ([None], [None], [1, 2])
         assert leader.applied() == before + 4  # the two writes, a hold and a release
         assert_equal_databases(c)
@@ -354,20 +360,23 @@ def subscribe(stack, node):
 def test_a_partitioned_node_that_applied_a_stopped_write_resynchronizes():
     with contextlib.ExitStack() as stack:
         relays = stack.enter_context(contextlib.closing(network.Proxies()))
-        c = stack.enter_context(Cluster(3, [*LATE_HOLD, "-watch"]))
+        c = stack.enter_context(Cluster(3, [*LATE_HOLD, "-watch", "-extensions-path", SAMPLE]))
         relays.attach_all(c.nodes)
         leader = c.start().leader()
         leader.execute("CREATE TABLE t(v)")
         c.settle()
         partitioned, other = c.followers()
-        # It must outlast /activity, which waits for the partitioned node.
-        write = background.submit(errors, leader, [slow(8, 1)])
+        gate = Path(c.base) / "gate"
+        write = background.submit(errors, leader, [gated(gate)])
         wait_for(lambda: partitioned.status()["store"]["raft"]["commit_index"] > partitioned.applied(), "the commit")
         relays.cut(leader, partitioned)
-        status, body = cancel(leader)
+        canceled = background.submit(cancel, leader)
+        wait_for(lambda: canceled.done() or "that was canceled" in leader.log(), "the decision to stop the write")
+        gate.touch()
+        status, body = canceled.result()
         assert status == 200, body
         assert write.result() == [CANCELED]
-        wait_for(lambda: values(partitioned, "none") == [1], "the stopped write on the partitioned node", 600)
+        wait_for(lambda: values(partitioned, "none") == [1], "the stopped write on the partitioned node")
         partitioned.stop(signal.SIGKILL)  # it must find out even after a restart
         relays.cut(other, partitioned)
         other.execute(insert(2))
