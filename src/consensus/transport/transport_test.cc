@@ -404,6 +404,12 @@ TEST_P(TransportTest, TellsARefusedDialFromALostAnswer) {
   EXPECT_EQ(late.error().code, Errc::Timeout);
 }
 
+TEST_P(TransportTest, AConnectionThatNeverGotAResponseIsNotCountedAsStale) {
+  const Relay relay(15304, 15303);  // accepts and closes, like a process that is exiting
+  for (int i = 0; i < 3; ++i) EXPECT_FALSE(call("127.0.0.1:15304", "x"));
+  EXPECT_EQ(metrics.counter("cluster", "num_client_force_new_conn").value(), 0);
+}
+
 TEST_P(TransportTest, WhoAnswersLearnsThatNobodyWaits) {
   const auto canceled = [&](std::size_t which) {
     const std::lock_guard lock(b.mutex);
