@@ -27,6 +27,7 @@ void PeerDoor::receive(transport::CallType type, const std::string& payload, Res
 Errc PeerDoor::refusal_of(const pb::Reader& reader) const {
   const std::vector<replica::Member> members = view_.members();
   if (members.empty()) return Errc::NotOpen;
+  // Not is_member(): this node's key can change between two calls.
   if (reader.peer_key() == 0 || std::ranges::count(members, RaftId{reader.raft_id()}, &replica::Member::raft_id) == 0)
     return Errc::Unauthorized;
   const std::uint64_t own_key = view_.keys().peer_key, public_key = view_.cluster_id();
