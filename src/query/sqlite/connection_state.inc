@@ -50,6 +50,16 @@ int rq_is_in_primary_key(sqlite3* db, int column) {
   return (db->pPreUpdate->pTab->aCol[column].colFlags & COLFLAG_PRIMKEY) != 0;
 }
 
+int rq_is_replacing(sqlite3* db) {
+  const Vdbe* program = db->pPreUpdate->v;
+  for (int i = program->pFrame ? -1 : program->nOp - 1; i >= 0; --i) {
+    const VdbeOp* op = &program->aOp[i];
+    if (op->opcode == OP_Insert && op->p4type == P4_TABLE && op->p4.pTab == db->pPreUpdate->pTab)
+      return !(op->p5 & OPFLAG_ISUPDATE);
+  }
+  return 0;
+}
+
 static void check_schema(Parse* parse, int pragma, const char* schema) {
   if (pragma == PragTyp_INDEX_INFO || pragma == PragTyp_INDEX_LIST || pragma == PragTyp_FOREIGN_KEY_LIST ||
       pragma == PragTyp_FOREIGN_KEY_CHECK)

@@ -156,6 +156,8 @@ rq_changed rq_changed_table(sqlite3* db);
 /* Null: a generated column that isn't stored; the hook has no value of it. */
 const char* rq_changed_column(sqlite3* db, int column);
 int rq_is_in_primary_key(sqlite3* db, int column);
+/* The same, for a deletion: whether it resolves a conflict of an INSERT with REPLACE. False within a trigger. */
+int rq_is_replacing(sqlite3* db);
 /* The same: whether SQLite takes notes by which it can undo what the statement under way does from now on. */
 int rq_takes_notes(sqlite3* db);
 /* Of a statement that has just ended with an error: it did so without undoing anything (OR FAIL, RAISE(FAIL)). */

@@ -124,8 +124,7 @@ Result<> mark_changed_columns(Workspace& workspace, TableChange& change, bool tr
   const bool all_in_place = kinds[0][0] == "1" && change.summary.inserted + change.summary.deleted == 0;
   change.reassigns_keys = kinds[0][1] == "1";
   RQ_TRY(const Columns equal, equal_columns(workspace, rows.table.columns, pairs));
-  Columns changed = rows.table.columns;
-  std::erase_if(changed, [&](const Column& column) { return find_column(equal, column.name) != nullptr; });
+  const Columns changed = except_columns(rows.table.columns, equal);
   if (all_in_place && !change.reassigns_keys) narrow(rows.table, changed);
   change.new_rows.table = rows.table;
   std::string sql = statement(
@@ -167,8 +166,7 @@ std::string TableChange::dropped_columns() const {
 
 std::string TableChange::values_without_key() const {
   const Object& table = old_rows.table;
-  Columns values = writable_columns(table);
-  std::erase_if(values, [&](const Column& column) { return find_column(table.key, column.name) != nullptr; });
+  Columns values = except_columns(writable_columns(table), table.key);
   if (values.empty() && !table.rowid.empty()) values.push_back({.name = "rq_rowid"});
   const bool may_move_rows = reassigns_keys || (summary.inserted > 0 && summary.deleted > 0);
   if (values.empty() || !keeps_table() || !may_move_rows) return {};

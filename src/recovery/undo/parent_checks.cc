@@ -1,5 +1,8 @@
 // A restored reference must lead to the parent that it had, and not to a new row with that parent's key. As in
 // replacement_checks.cc, the trace covers the time up to the present state, and hashes the rest.
+#include <algorithm>
+
+#include "base/letters.h"
 #include "undo/references.h"
 #include "undo/row_hashes.h"
 #include "undo/steps.h"
@@ -7,10 +10,9 @@
 namespace rq::undo {
 namespace {
 
-// The parent's definition may have changed since.
-Columns common_columns(const Columns& columns, const Object& earlier) {
-  return except_columns(columns, except_columns(columns, earlier.columns));
-}
+using UniqueKeys = std::vector<Columns>;
+
+bool contains(const Columns& columns, const Columns& part) { return except_columns(part, columns).empty(); }
 
 // Whether the child u has a parent in the state for which the condition holds.
 std::string has_parent(const Reference& reference, const char* state, const std::string& alias,
@@ -27,37 +29,53 @@ std::string first_run(const Plan& plan, const StagedRows& rows) {
                  {rows.table.in(kRangeBefore), rows.table.key.empty() ? rows.is_at() : same_identity(rows.table)});
 }
 
-// They identify a parent besides the referenced columns.
-Columns other_unique_columns(const Object& parent, const Reference& reference) {
-  Columns others = except_columns(parent.columns, parent.key);
-  for (const auto& [index, parts] : parent.unique_keys) others = except_columns(others, parts);
-  Columns columns = except_columns(parent.columns, others);
-  for (const std::string& name : reference.to) columns = except_columns(columns, {{.name = name}});
-  return columns;
+// The keys within `columns` that a new parent does not match by chance. It would match (tenant, id) with a reused id.
+UniqueKeys independent_keys(const Object& parent, const Reference& reference, const Columns& columns) {
+  Columns referenced;
+  for (const std::string& name : reference.to) referenced.push_back({.name = name});
+  UniqueKeys all{parent.key}, independent;
+  for (const auto& [index, key] : parent.unique_keys) all.push_back(key);
+  for (const Columns& key : all) {
+    const auto is_reused_part = [&](const Columns& part) { return contains(key, part) && contains(referenced, part); };
+    if (contains(columns, key) && std::ranges::none_of(all, is_reused_part)) independent.push_back(key);
+  }
+  return independent;
+}
+
+Columns columns_in(const Object& parent, const UniqueKeys& keys) {
+  Columns parts;
+  for (const Columns& key : keys) parts.insert(parts.end(), key.begin(), key.end());
+  return common_columns(parent.columns, parts);
+}
+
+// Whether one of the keys identifies p. A key with a NULL in it is not unique.
+std::string is_identified(const UniqueKeys& keys) {
+  const auto has_value = [](const Column& column) { return "p." + quoted_name(column.name) + " NOT NULL"; };
+  std::string condition = "0";
+  for (const Columns& key : keys) condition += " OR " + list_of(key, " AND ", has_value);
+  return "(" + condition + ")";
 }
 
 // Whether the earlier row t and the present row p have the same unique values, or are identical.
 std::string is_same_parent(const Object& parent, const Reference& reference, const Object& earlier) {
-  const bool lost_columns = !except_columns(earlier.columns, parent.columns).empty();
-  std::string identical = lost_columns ? "0" : same_values(earlier.columns, "t", "p");
-  const Columns unique = common_columns(other_unique_columns(parent, reference), earlier);
-  if (unique.empty()) return identical;
-  const auto has_value = [](const Column& column) { return "WHEN p." + quoted_name(column.name) + " NOT NULL THEN 1"; };
-  return compose("iif(CASE $1 END, $2, $3)",
-                 {list_of(unique, " ", has_value), same_values(unique, "t", "p"), identical});
+  const UniqueKeys keys = independent_keys(parent, reference, earlier.columns);
+  return compose("iif($1, $2, $3)",
+                 {is_identified(keys), same_values(columns_in(parent, keys), "t", "p"),
+                  contains(parent.columns, earlier.columns) ? same_values(earlier.columns, "t", "p") : "0"});
 }
 
 // Whether the present parent of u is another row than before the write.
 std::string has_new_parent(const Plan& plan, const Reference& reference, const StagedRows& rows) {
   const Object& parent = *plan.present.find(reference.parent);
   if (parent.key.empty()) return "0";  // the referenced value is its only identity
-  std::string is_new = inserted_since(parent, "p", first_run(plan, rows));
+  // REPLACE is a usual way to update a row, and leaves its other children in place too.
+  std::string is_new = created_since(parent, "p", first_run(plan, rows));
   if (plan.skips(parent.name)) is_new += " OR " + inserted_by_runs(parent, "p");
   // An UPDATE can move a unique value to another row. If the write has done so, the script moves it back.
   const bool is_undone = plan.change_of(parent.name) != nullptr;
   if (const Object* const then = (is_undone ? plan.after : plan.before).find(parent); has_columns(then, reference.to))
     is_new += " OR " + has_parent(reference, is_undone ? kAfter : kBefore, "t",
-                                  "NOT " + same_values(common_columns(parent.key, *then), "t", "p"));
+                                  "NOT " + same_values(common_columns(parent.key, then->columns), "t", "p"));
   std::string differs = "1";
   if (const Object* const before = plan.before.find(parent); has_columns(before, reference.to)) {
     differs = "NOT " + has_parent(reference, kBefore, "t", is_same_parent(parent, reference, *before));
@@ -67,19 +85,24 @@ std::string has_new_parent(const Plan& plan, const Reference& reference, const S
   return has_parent(reference, kPresent, "p", compose("($1) AND $2", {is_new, differs}));
 }
 
-// Never all columns: the script does not write to the parent, so it must apply however busy that table is.
-Result<Columns> hashed_parent_columns(Workspace& workspace, const Object& parent, const Columns& unique,
+// Prefers the columns that are least likely to be updated, because the script must apply while the parent is in use.
+Result<Columns> hashed_parent_columns(Workspace& workspace, const Object& parent, const Reference& reference,
                                       const Object& after) {
-  const std::string last_rows = compose("(SELECT * FROM $1 ORDER BY $2 DESC LIMIT 1000) u, $3 t WHERE $4 AND NOT $5",
-                                        {parent.in(kAfter), column_list(parent.key), parent.in(kPresent),
-                                         same_identity(parent), inserted_since(parent, "t", "1")});
-  RQ_TRY(Columns stable, equal_columns(workspace, common_columns(parent.columns, after), last_rows));
-  const Columns stable_unique = except_columns(unique, except_columns(unique, stable));
-  for (const Columns& columns : {stable_unique, stable, unique}) {
-    RQ_TRY(const bool identify, tell_last_rows_apart(workspace, parent, columns));
-    if (identify) return columns;
-  }
-  return stable;
+  const auto last_rows = [&](const char* state) {
+    return compose("(SELECT * FROM $1 ORDER BY $2 DESC LIMIT 1000)", {parent.in(state), column_list(parent.key)});
+  };
+  const std::string pairs = compose(
+      "$1 u, $2 t WHERE $3 AND NOT $4",
+      {last_rows(kAfter), parent.in(kPresent), same_identity(parent), created_since(parent, "t", "1")});
+  RQ_TRY(const Columns stable, equal_columns(workspace, common_columns(parent.columns, after.columns), pairs));
+  UniqueKeys stable_keys = independent_keys(parent, reference, stable);
+  RQ_TRY(const std::int64_t unidentified, workspace.number(compose("SELECT count(*) FROM $1 p WHERE NOT $2",
+                                                                   {last_rows(kPresent), is_identified(stable_keys)})));
+  if (unidentified > 0) stable_keys.clear();
+  UniqueKeys with_stable = independent_keys(parent, reference, parent.columns);
+  with_stable.push_back(stable);
+  return first_identifying(workspace, parent,
+                           {columns_in(parent, stable_keys), stable, columns_in(parent, with_stable)});
 }
 
 // Whether SQLite may have assigned the parent's key again since the present state.
@@ -87,12 +110,14 @@ Result<std::string> may_get_new_parent(Workspace& workspace, const Plan& plan, c
                                        const StagedRows& rows, Report& report) {
   const Object& parent = *plan.present.find(reference.parent);
   const Object* const after = plan.after.find(parent);
-  const bool refers_to_key = find_column(parent.key, reference.to.front()) != nullptr;
-  if (!parent.reuses_keys || !refers_to_key || !has_columns(after, reference.to)) return "0";
-  RQ_TRY(const Columns hashed,
-         hashed_parent_columns(workspace, parent, other_unique_columns(parent, reference), *after));
+  if (!parent.reuses_keys || !has_columns(after, reference.to)) return "0";
+  const auto key = std::ranges::find_if(
+      reference.to, [&](const std::string& name) { return equal_but_case(name, parent.key.front().name); });
+  if (key == reference.to.end()) return "0";
+  RQ_TRY(const Columns hashed, hashed_parent_columns(workspace, parent, reference, *after));
   note_omitted_columns(parent, hashed, report);
-  const std::string keys = compose("SELECT DISTINCT $1 FROM $2", {quoted_name(reference.from.front()), rows.name});
+  const std::string& referring = reference.from.at(static_cast<std::size_t>(key - reference.to.begin()));
+  const std::string keys = compose("SELECT DISTINCT $1 FROM $2", {quoted_name(referring), rows.name});
   RQ_TRY(const std::string unproven, lacks_witness(workspace, parent, hashed, {keys, "p"}));
   return has_parent(reference, kPresent, "p", unproven);
 }

@@ -54,11 +54,7 @@ Result<Columns> identifying_columns(Workspace& workspace, const Object& table, c
                                     const Columns& kept = {}) {
   Columns with_unique = stable;
   std::ranges::copy_if(except_columns(table.columns, stable), std::back_inserter(with_unique), &Column::unique);
-  for (const Columns& columns : {stable, with_unique}) {
-    RQ_TRY(const bool identify, tell_last_rows_apart(workspace, table, except_columns(columns, kept)));
-    if (identify) return columns;
-  }
-  return table.columns;
+  return first_identifying(workspace, table, {stable, with_unique, table.columns}, kept);
 }
 
 // A column that the new rows have kept does not identify a row. If the application supplies old keys, any column may

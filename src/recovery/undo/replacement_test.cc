@@ -220,9 +220,10 @@ TEST(UndoReplacement, FindsANewParentForADroppedColumnAndUnderAUniqueValue) {
 }
 
 TEST(UndoReplacement, FindsANewParentAfterARenameAndInASkippedTable) {
-  for (const char* const later : {"ALTER TABLE t RENAME TO s; REPLACE INTO s VALUES(3, 'Di', 'c', 0)",
-                                  "ALTER TABLE t RENAME k TO j; REPLACE INTO t VALUES(3, 'Di', 'c', 0)",
-                                  "ALTER TABLE t RENAME name TO n; REPLACE INTO t VALUES(3, 'Di', 'c', 0)"}) {
+  for (const auto& [rename, name] : {std::pair("TO s", "s"), {"k TO j", "t"}, {"name TO n", "t"}}) {
+    const std::string later = compose(
+        "ALTER TABLE t RENAME $1; DELETE FROM $2 WHERE v = 'c'; INSERT INTO $2 VALUES(3, 'Di', 'c', 0)",
+        {rename, name});
     TestDatabase db(people() + kCards);
     db.write("DELETE FROM card");
     db.must(later);
@@ -237,7 +238,7 @@ TEST(UndoReplacement, AParentKeepsItsChildrenAfterARebuildOrIfItsUniqueValuesRem
   const std::string unique = people("(k INTEGER PRIMARY KEY, $1, UNIQUE(name))");
   for (const auto& [setup, later] :
        {std::pair(unique + "CREATE UNIQUE INDEX i ON t(lower(name));", ""),
-        {unique, "REPLACE INTO t SELECT k, name, v, 1 FROM t"},
+        {unique, "DELETE FROM t WHERE k = 3; INSERT INTO t VALUES(3, 'Cy', 'c', 1)"},
         {people(),
          "CREATE TABLE s(k INTEGER PRIMARY KEY, name, v, logins); INSERT INTO s SELECT k, name, v, 1 FROM t;"
          "DROP TABLE t; ALTER TABLE s RENAME TO t"}}) {
@@ -247,6 +248,57 @@ TEST(UndoReplacement, AParentKeepsItsChildrenAfterARebuildOrIfItsUniqueValuesRem
     ASSERT_TRUE(db.undo());
     EXPECT_EQ(db.run("UPDATE t SET logins = 2 WHERE k = 3;" + db.script), "");
     EXPECT_EQ(db.rows(kOwners), Strings{"'Ada=a Bo=b Cy=c"}) << later;
+  }
+}
+
+TEST(UndoReplacement, AnIndexThatANewParentCanMatchByChanceDoesNotIdentifyIt) {
+  for (const char* const index : {"tenant, k", "tenant, mail", "mail", "tenant, k, mail"}) {
+    const char* const reuse = "DELETE FROM t WHERE k = 3; INSERT INTO t(name, tenant) VALUES('Di', 3)";
+    for (const auto& [earlier, later] : {std::pair(reuse, ""), {"", reuse}}) {
+      TestDatabase db(compose("$1; UPDATE t SET tenant = k, mail = nullif(v, 'c'); CREATE UNIQUE INDEX i ON t($2); $3",
+                              {people("(k INTEGER PRIMARY KEY, $1, tenant, mail)"), index, kCards}));
+      db.write("DELETE FROM card");
+      db.must(earlier);
+      ASSERT_TRUE(db.undo({.skip_conflicts = true}));
+      db.must(compose("$1; $2", {later, db.script}));
+      EXPECT_EQ(db.rows(kOwners), Strings{"'Ada=a Bo=b"}) << index << later;
+    }
+  }
+}
+
+TEST(UndoReplacement, ACompositeReferenceIsCheckedLikeASimpleOne) {
+  for (const auto& [name, owners] : {std::pair("Di", "'Ada=a Bo=b"), {"Cy", "'Ada=a Bo=b Cy=c"}}) {
+    const std::string reuse = compose("DELETE FROM t WHERE k = 3; INSERT INTO t(name) VALUES('$1');", {name});
+    for (const bool is_later : {false, true}) {
+      TestDatabase db(people("(k INTEGER PRIMARY KEY, $1, org DEFAULT 7, UNIQUE(org, k), UNIQUE(org, name))") +
+                      "CREATE TABLE card(no PRIMARY KEY, org, owner, FOREIGN KEY(org, owner) REFERENCES t(org, k));"
+                      "INSERT INTO card SELECT v, org, k FROM t");
+      db.write("DELETE FROM card");
+      db.must(is_later ? "" : reuse);
+      ASSERT_TRUE(db.undo({.skip_conflicts = true}));
+      db.must((is_later ? reuse : "") + db.script);
+      EXPECT_EQ(db.rows(kOwners), Strings{owners}) << is_later;
+    }
+  }
+}
+
+// Without the mistake, the children would have stayed with the key too.
+TEST(UndoReplacement, AParentThatReplaceHasOverwrittenKeepsItsChildren) {
+  for (const char* const shape :
+       {"(k INTEGER PRIMARY KEY, $1)", "(k PRIMARY KEY, $1)", "(k PRIMARY KEY, $1) WITHOUT ROWID"}) {
+    for (const auto& [later, conflicts] :
+         {std::pair("REPLACE INTO t SELECT k, name, v, 1 FROM t", 0U),
+          {"DELETE FROM t WHERE k = 3; REPLACE INTO t(k, name) VALUES(3, 'Di'), (3, 'Ed')", 1U},
+          {"UPDATE OR REPLACE t SET k = 3 WHERE k = 4", 1U},
+          {"CREATE UNIQUE INDEX i ON t(name); REPLACE INTO t(k, name) VALUES(9, 'Cy'), (3, 'Di')", 1U},
+          {"CREATE TRIGGER r AFTER INSERT ON t WHEN new.k = 9 BEGIN DELETE FROM t WHERE k = 3;"
+           "INSERT INTO t(k, name) VALUES(3, 'Di'); END; INSERT INTO t(k) VALUES(9)",
+           1U}}) {
+      TestDatabase db(people(shape) + kCards + "; INSERT INTO t(k) VALUES(4)");
+      db.write("DELETE FROM card");
+      db.must(later);
+      EXPECT_EQ(skipped_conflicts(db), conflicts) << shape << later;
+    }
   }
 }
 

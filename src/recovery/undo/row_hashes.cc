@@ -8,19 +8,18 @@ constexpr const char* kWitnessRows = "50";
 
 std::string short_hash(const Columns& columns) { return "substr(sha256(" + fingerprint(columns, "t") + "), 1, 16)"; }
 
-Columns except_columns(Columns columns, const Columns& omitted) {
-  std::erase_if(columns, [&](const Column& column) { return find_column(omitted, column.name) != nullptr; });
-  return columns;
-}
-
-Result<bool> tell_last_rows_apart(Workspace& workspace, const Object& table, const Columns& columns) {
-  const Columns values = except_columns(columns, table.key);
-  if (values.empty()) return false;
-  RQ_TRY(const std::int64_t are_distinct,
-         workspace.number(compose(
-             "SELECT count(DISTINCT h) = max(count(*), 2) FROM (SELECT $1 AS h FROM $2 t ORDER BY $3 DESC LIMIT $4)",
-             {short_hash(values), table.in(kPresent), column_list(table.key, "t."), kWitnessRows})));
-  return are_distinct != 0;
+Result<Columns> first_identifying(Workspace& workspace, const Object& table, const std::vector<Columns>& candidates,
+                                  const Columns& ignored) {
+  for (const Columns& columns : candidates) {
+    const Columns values = except_columns(except_columns(columns, ignored), table.key);
+    if (values.empty()) continue;
+    RQ_TRY(const std::int64_t are_distinct,
+           workspace.number(compose(
+               "SELECT count(DISTINCT h) = max(count(*), 2) FROM (SELECT $1 AS h FROM $2 t ORDER BY $3 DESC LIMIT $4)",
+               {short_hash(values), table.in(kPresent), column_list(table.key, "t."), kWitnessRows})));
+    if (are_distinct != 0) return columns;
+  }
+  return candidates.back();
 }
 
 void note_omitted_columns(const Object& table, const Columns& hashed, Report& report) {

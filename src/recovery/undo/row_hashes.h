@@ -2,15 +2,16 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "undo/row_sql.h"
 
 namespace rq::undo {
 
 std::string short_hash(const Columns& columns);  // of the row t
-Columns except_columns(Columns columns, const Columns& omitted);
-Result<bool> tell_last_rows_apart(Workspace& workspace, const Object& table,
-                                  const Columns& columns);  // without the key
+// The first candidate that tells the last rows apart without the key and the `ignored` columns, or else the last one.
+Result<Columns> first_identifying(Workspace& workspace, const Object& table, const std::vector<Columns>& candidates,
+                                  const Columns& ignored = {});
 void note_omitted_columns(const Object& table, const Columns& hashed, Report& report);
 
 struct Suspects {

@@ -27,11 +27,7 @@ Columns writable_columns(const Object& table) {
   return columns;
 }
 
-Columns key_in_table_order(const Object& table) {
-  Columns columns = table.columns;
-  std::erase_if(columns, [&](const Column& column) { return find_column(table.key, column.name) == nullptr; });
-  return columns;
-}
+Columns key_in_table_order(const Object& table) { return common_columns(table.columns, table.key); }
 
 std::string declarations(const Columns& columns) {
   return list_of(columns, ", ", [](const Column& column) {
@@ -72,6 +68,10 @@ std::string is_absent(const Object& table, const char* state) {
 }
 
 std::string inserted_since(const Object& table, const std::string& alias, std::string_view run) {
+  return compose("($1 OR $2)", {created_since(table, alias, run), is_traced("rq_overwritten", table, alias, run)});
+}
+
+std::string created_since(const Object& table, const std::string& alias, std::string_view run) {
   return is_traced("rq_inserted_after", table, alias, run);
 }
 

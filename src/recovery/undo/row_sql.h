@@ -25,6 +25,8 @@ std::string is_absent(const Object& table, const char* state);
 // Whether the trace allows that a row has got its key after that run. It sees only the keys of ordinary tables.
 std::string inserted_since(const Object& table, const std::string& alias, std::string_view run);
 std::string inserted_by_runs(const Object& table, const std::string& alias);  // the same for the writes to undo
+// Like inserted_since(), but false if REPLACE has only overwritten the row with that key.
+std::string created_since(const Object& table, const std::string& alias, std::string_view run);
 // Text that is equal for rows with the same values.
 std::string fingerprint(std::span<const Column> columns, std::string_view alias);
 

@@ -154,6 +154,15 @@ const Column* find_column(const Columns& columns, std::string_view name) {
   return found == columns.end() ? nullptr : &*found;
 }
 
+Columns except_columns(Columns columns, const Columns& omitted) {
+  std::erase_if(columns, [&](const Column& column) { return find_column(omitted, column.name) != nullptr; });
+  return columns;
+}
+
+Columns common_columns(const Columns& columns, const Columns& others) {
+  return except_columns(columns, except_columns(columns, others));
+}
+
 std::string default_of(Workspace& workspace, const Column& column) {
   const std::string& text = column.default_value;
   if (text.empty() || equal_but_case(text, "null")) return "NULL";

@@ -17,7 +17,9 @@ struct Column {
 };
 using Columns = std::vector<Column>;
 const Column* find_column(const Columns& columns, std::string_view name);
-std::string default_of(Workspace& workspace, const Column& column);  // as an expression
+Columns except_columns(Columns columns, const Columns& omitted);
+Columns common_columns(const Columns& columns, const Columns& others);  // as they are in the first list
+std::string default_of(Workspace& workspace, const Column& column);     // as an expression
 
 struct ForeignKey {
   std::string parent;

@@ -66,6 +66,7 @@ void Trace::end_run() {
 
 void Trace::changing(const Change& change) {
   if (runs_ == 0) return;
+  const std::optional<std::uint64_t> replaced_key = std::exchange(replaced_key_, std::nullopt);
   if (std::string_view(change.schema) != "main") {
     may_have_marker_ |= change.table != nullptr && std::string_view(change.table) == kReinsertionMarker;
   } else if (change.table == nullptr) {
@@ -74,7 +75,10 @@ void Trace::changing(const Change& change) {
     current_keys().add_rename(change.table);
   } else {
     if (in_run_) note_touched(change);
-    if (change.operation != SQLITE_DELETE && !is_reinserting(change.db)) note_key(change);
+    if (change.operation == SQLITE_DELETE)
+      note_deletion(change);
+    else if (!is_reinserting(change.db))
+      note_key(change, replaced_key);
   }
 }
 
@@ -101,14 +105,20 @@ void Trace::note_touched(const Change& change) {
   if (change.operation != SQLITE_DELETE) add(change.new_rowid, sqlite3_preupdate_new);
 }
 
-void Trace::note_key(const Change& change) {
+void Trace::note_deletion(const Change& change) {
+  if (in_run_ || rq_is_replacing(change.db) == 0) return;
+  const Key key = key_in_hook(change.db, sqlite3_preupdate_old);
+  if (std::ranges::count(key, nullptr) == 0) replaced_key_ = hash_of(change.table, key);
+}
+
+void Trace::note_key(const Change& change, std::optional<std::uint64_t> replaced_key) {
   const Key key = key_in_hook(change.db, sqlite3_preupdate_new);
   if (key.empty()) return;
   const Key old_key = change.operation == SQLITE_UPDATE ? key_in_hook(change.db, sqlite3_preupdate_old) : Key();
   if (std::ranges::count(key, nullptr) + std::ranges::count(old_key, nullptr) > 0) return note_gap();
   const std::uint64_t hash = hash_of(change.table, key);
   if (!old_key.empty() && hash == hash_of(change.table, old_key)) return;
-  current_keys().add(hash, runs_);
+  (hash == replaced_key && !in_run_ ? overwritten_keys : current_keys()).add(hash, runs_);
 }
 
 Trace::Touched Trace::touched(std::string_view table) const {

@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -64,18 +65,21 @@ class Trace final : public sql::RowObserver {
   Touched touched(std::string_view table) const;  // by the last run
 
   NewKeys undone_keys, later_keys;  // from the runs, and from the other writes
+  NewKeys overwritten_keys;         // instead of later_keys, if REPLACE has just deleted the row with that key
 
  private:
   NewKeys& current_keys() { return in_run_ ? undone_keys : later_keys; }
   void note_touched(const Change& change);
-  void note_key(const Change& change);
+  void note_deletion(const Change& change);
+  void note_key(const Change& change, std::optional<std::uint64_t> replaced_key);
   bool is_reinserting(sqlite3* db);
 
   std::int64_t runs_ = 0;
   bool in_run_ = false, has_gap_ = false;
-  bool may_have_marker_ = false;            // saves the lookup of kReinsertionMarker
-  bool cleared_ = false;                    // the run has emptied some table
-  std::map<std::string, Touched> touched_;  // by the table's name in lower case
+  bool may_have_marker_ = false;               // saves the lookup of kReinsertionMarker
+  bool cleared_ = false;                       // the run has emptied some table
+  std::optional<std::uint64_t> replaced_key_;  // its hash, if the last change was a deletion by REPLACE
+  std::map<std::string, Touched> touched_;     // by the table's name in lower case
 };
 
 }  // namespace rq::undo
