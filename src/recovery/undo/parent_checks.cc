@@ -94,15 +94,20 @@ Result<Columns> hashed_parent_columns(Workspace& workspace, const Object& parent
   const std::string pairs = compose(
       "$1 u, $2 t WHERE $3 AND NOT $4",
       {last_rows(kAfter), parent.in(kPresent), same_identity(parent), created_since(parent, "t", "1")});
-  RQ_TRY(const Columns stable, equal_columns(workspace, common_columns(parent.columns, after.columns), pairs));
+  const Columns all = common_columns(parent.columns, after.columns);
+  RQ_TRY(const Columns stable, equal_columns(workspace, all, pairs));
   UniqueKeys stable_keys = independent_keys(parent, reference, stable);
   RQ_TRY(const std::int64_t unidentified, workspace.number(compose("SELECT count(*) FROM $1 p WHERE NOT $2",
                                                                    {last_rows(kPresent), is_identified(stable_keys)})));
   if (unidentified > 0) stable_keys.clear();
   UniqueKeys with_stable = independent_keys(parent, reference, parent.columns);
   with_stable.push_back(stable);
-  return first_identifying(workspace, parent,
-                           {columns_in(parent, stable_keys), stable, columns_in(parent, with_stable)});
+  std::vector<Columns> candidates{columns_in(parent, stable_keys), stable, columns_in(parent, with_stable)};
+  // If most rows keep changing, like the balances of accounts, a script that compares all columns never applies.
+  RQ_TRY(const std::int64_t is_busy,
+         workspace.number(compose("SELECT 2 * total($1) < count(*) FROM $2", {same_values(all), pairs})));
+  if (is_busy == 0) candidates.push_back(all);
+  return first_identifying(workspace, parent, candidates);
 }
 
 // Whether SQLite may have assigned the parent's key again since the present state.

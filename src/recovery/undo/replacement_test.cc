@@ -266,6 +266,19 @@ TEST(UndoReplacement, AnIndexThatANewParentCanMatchByChanceDoesNotIdentifyIt) {
   }
 }
 
+TEST(UndoReplacement, TheOnlyColumnThatTellsParentsApartIsComparedUnlessItChangesInMostRows) {
+  const char* const update_all = "UPDATE t SET name = name || 1";
+  for (const Strings& one : {Strings{"UPDATE t SET name = 'Al' WHERE k = 1", kReuse, "'Al=a Bo=b"},
+                             Strings{update_all, update_all, "'Ada11=a Bo11=b Cy11=c"}}) {
+    TestDatabase db(people() + kCards + ";" + kWrongUpdate);
+    db.write("DELETE FROM card");
+    db.must(one[0]);
+    ASSERT_TRUE(db.undo({.skip_conflicts = true}));
+    db.must(one[1] + ";" + db.script);
+    EXPECT_EQ(db.rows(kOwners), Strings{one[2]});
+  }
+}
+
 TEST(UndoReplacement, ACompositeReferenceIsCheckedLikeASimpleOne) {
   for (const auto& [name, owners] : {std::pair("Di", "'Ada=a Bo=b"), {"Cy", "'Ada=a Bo=b Cy=c"}}) {
     const std::string reuse = compose("DELETE FROM t WHERE k = 3; INSERT INTO t(name) VALUES('$1');", {name});
