@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from disaster_harness import block, follow, reinstall
+from disk_test import Mounts
 from harness import BINARY, Node, assert_equal_databases, run_tests, wait_for
 from secure_cluster import SecureCluster
 
@@ -314,6 +315,15 @@ def test_the_log_names_users_and_abridges_imports():
         at_terminal = cluster.run("script", "--quiet", "--return", "--command", search, "/dev/null")
         assert "né4." in at_terminal and "né499" not in at_terminal, at_terminal
         assert history(cluster, "log", "-match", "né321", "-full").count("né499") == 3
+
+
+def test_a_full_disk_is_named_and_left_empty():
+    with Mounts() as mounts, SecureCluster() as cluster:
+        small = Path(mounts.mount("tmpfs", "small", "-t", "tmpfs", "-o", "size=1m"))
+        index = write(open_shop(cluster), "CREATE TABLE large AS SELECT zeroblob(2000000) AS v")
+        output = history(cluster, "undo", "-index", index, "-o", small / "undo.sql", status=1)
+        assert f"disk is full (in {small})" in output, output
+        assert not list(small.iterdir())
 
 
 if __name__ == "__main__":

@@ -57,6 +57,11 @@ Result<std::string> HistoryCommand::make_scratch(const std::string& parent) {
   return path;
 }
 
+Error HistoryCommand::with_full_directory(const Error& error) const {
+  if (error.code != Errc::NoSpace || scratch_.empty() || error.text().find(scratch_) != std::string::npos) return error;
+  return {error.code, error.text() + " (in " + std::filesystem::path(scratch_).parent_path().string() + ")"};
+}
+
 Result<history::ReplayContext> HistoryCommand::replay_context(const std::string& parent) {
   RQ_TRY(const std::string dir, make_scratch(parent));
   RQ_CHECK(store::set_temp_folder(disk, dir, nullptr));

@@ -53,6 +53,7 @@ class HistoryCommand {
   Result<std::string> make_scratch(const std::string& parent = {});
   // The same, and prepares SQLite and its extensions for replays in it.
   Result<history::ReplayContext> replay_context(const std::string& parent = {});
+  Error with_full_directory(const Error& error) const;  // SQLite does not say which disk is full
   // The absolute path of -o, which must not exist, and the move of a finished file from the scratch directory to it.
   Result<std::filesystem::path> output_path() const;
   Result<> publish(const std::string& from, const std::filesystem::path& to);

@@ -202,7 +202,8 @@ Result<int> run(const Subcommand& subcommand, const HistoryFlags& flags) {
       return fail(Errc::NotFound, "the archive has no timeline of database " + flags.database +
                                       "; it was never written, or `rqlited history list` shows another name");
   }
-  RQ_TRY(const int status, subcommand.run(command));
+  Result<int> status = subcommand.run(command);
+  if (!status) return fail(command.with_full_directory(status.error()));
   if (std::fflush(stdout) != 0 && errno != EPIPE) return fail(Errc::Io, "cannot write to standard output");
   return status;
 }
