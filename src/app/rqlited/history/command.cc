@@ -58,7 +58,7 @@ Result<std::string> HistoryCommand::make_scratch(const std::string& parent) {
 }
 
 Error HistoryCommand::with_full_directory(const Error& error) const {
-  if (error.code != Errc::NoSpace || scratch_.empty() || error.text().find(scratch_) != std::string::npos) return error;
+  if (error.code != Errc::NoSpace || scratch_.empty()) return error;
   return {error.code, error.text() + " (in " + std::filesystem::path(scratch_).parent_path().string() + ")"};
 }
 
