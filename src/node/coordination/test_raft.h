@@ -262,9 +262,9 @@ class Replica : public std::enable_shared_from_this<Replica> {
   }
   void apply() {
     const LogEntry& entry = *log.at(commit++);
-    if (entry.kind != Kind::Write) changed_();
     if (entry.kind == Kind::Quota) record.max_bytes = entry.max_bytes;
     if (entry.catalog && entry.catalog->version > record.catalog->version) record.catalog = entry.catalog;
+    if (entry.kind != Kind::Write) changed_();
     if (entry.cluster != cluster) return;  // from before a recovery
     const bool known = record.find(entry.member.id) != nullptr;
     if (entry.kind == Kind::Join && !known) record.members[entry.node] = entry.member;
