@@ -16,6 +16,7 @@ constexpr auto kReportValid = std::chrono::seconds(3);
 constexpr auto kSpreadEvery = std::chrono::seconds(3);  // long enough for the last transfers to have been reported
 constexpr auto kRemoveAgain = std::chrono::seconds(2);
 constexpr auto kCommitAgain = std::chrono::milliseconds(100);
+constexpr auto kFoundAgain = std::chrono::milliseconds(100);
 constexpr auto kElectionWait = std::chrono::seconds(3);
 constexpr auto kFoundingTime = std::chrono::seconds(30);
 
@@ -125,6 +126,7 @@ void Coordinator::pass(const Catalog& catalog) {
   if (!leads()) return;
   observe(catalog);
   note_leaderless(catalog);
+  repeat_refused_foundings(catalog);
   if (!committing_ && now() >= commit_at_) change_catalog(catalog);
   std::erase_if(waiters_, [&](const Waiter& waiter) { return finish(catalog, waiter); });
   if (!observed_.settled) return;
@@ -246,8 +248,25 @@ void Coordinator::found(const Catalog& catalog, const catalog::Entry& entry) {
   call.set_catalog(encode(catalog));
   calls_.send(entry.founder, std::move(call), kFoundingTime,
               [this, id = entry.id, node = entry.founder](const Result<Calls::Response>& response) {
-                if (!response) unfounded_[id] = "node " + node + ": " + response.error().text();
+                if (response) return;
+                if (const Error& error = response.error();
+                    error.code == Errc::NotReady && error.effect == WriteEffect::None)
+                  found_again_at_[id] = now() + kFoundAgain;
+                else
+                  unfounded_[id] = "node " + node + ": " + error.text();
               });
+}
+
+// A node refuses all calls while only one of the two has applied the cluster secret.
+void Coordinator::repeat_refused_foundings(const Catalog& catalog) {
+  for (const auto& [id, due] : std::exchange(found_again_at_, {})) {
+    const catalog::Entry* const entry = catalog.find(id);
+    if (entry == nullptr || entry->state != catalog::State::Creating) continue;
+    if (now() < due)
+      found_again_at_[id] = due;
+    else
+      found(catalog, *entry);
+  }
 }
 
 // For removals whose request has timed out, or was made at an earlier leader.

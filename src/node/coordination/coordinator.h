@@ -2,8 +2,8 @@
 // catalog/request_rules.h and coordinator_rules.h decide, one version of the catalog at a time.
 //
 // Threads: the loop.
-// Crash behavior: it keeps nothing. Only the call that founds a new database is never repeated; if that is lost, the
-// rules abandon the database.
+// Crash behavior: it keeps nothing. The call that founds a new database is repeated only after a refusal without
+// effect; if it is lost, the rules abandon the database.
 #pragma once
 
 #include <functional>
@@ -55,6 +55,7 @@ class Coordinator {
   void commit(const catalog::Catalog& before, const catalog::Catalog& next);
   void committed(const catalog::Catalog& before, const catalog::Catalog& next, const Result<>& result);
   void found(const catalog::Catalog& catalog, const catalog::Entry& entry);
+  void repeat_refused_foundings(const catalog::Catalog& catalog);
   void remove_nodes(const catalog::Catalog& catalog);
   [[nodiscard]] SteadyTime now() const { return context_.clock.now(); }
 
@@ -69,6 +70,7 @@ class Coordinator {
   std::map<catalog::DatabaseId, Seen> seen_;
   std::map<catalog::DatabaseId, catalog::NodeId> transfers_;  // that their leaders have yet to be told
   std::map<catalog::DatabaseId, std::string> unfounded_;      // why
+  std::map<catalog::DatabaseId, SteadyTime> found_again_at_;
   std::list<Waiter> waiters_;
   bool committing_ = false;
 };

@@ -122,6 +122,19 @@ void crash_at_every_step(const Script& script) {
     }
 }
 
+TEST_F(CatalogModel, CreateWaitsForANodeThatIsNotReadyButNotForever) {
+  for (const int refusals : {3, 1'000'000}) {
+    const auto create_once = [refusals](Cluster& cluster) {
+      cluster.foundings_to_refuse() = refusals;
+      for (const auto& [name, node] : cluster.nodes) cluster.request({.name = name, .nodes = {name}});
+      cluster.world().run_for(60'000);
+      EXPECT_LT(cluster.foundings_to_refuse(), refusals);
+      EXPECT_EQ(cluster.catalog().databases.size(), refusals == 3 ? 3U : 1U);  // the coordinator needs no RPC
+    };
+    play({3, [](Cluster&) {}, create_once, /*keeps_shop=*/false}, 0, [](Cluster&) {});
+  }
+}
+
 TEST_F(CatalogModel, CreateSurvivesACrashAtEveryStep) {
   crash_at_every_step({3, [](Cluster&) {}, create_shop});
 }

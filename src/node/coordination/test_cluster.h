@@ -37,6 +37,7 @@ class Cluster {
   Cluster(const Cluster&) = delete;
   Cluster& operator=(const Cluster&) = delete;
 
+  int& foundings_to_refuse() { return env_.foundings_to_refuse; }
   World& world() { return env_.world; }
   Invariants& invariants() { return env_.invariants; }
   const Catalog& catalog() { return invariants().catalog(); }

@@ -18,6 +18,7 @@ struct Environment {
   Invariants invariants{world, disks};
   Replicas replicas{.world = world, .committed = [this](const Replica& leader) { invariants.committed(leader); }};
   std::map<NodeId, Listener> listeners;
+  int foundings_to_refuse = 0;  // as by a node that has not applied the cluster secret yet
 };
 
 class FakeNetwork final : public Network {
@@ -33,6 +34,10 @@ class FakeNetwork final : public Network {
     const Environment::Listener& to = env_.listeners.at(node);
     if (!main_.record.members.contains(node) || !to.machine->up)
       return world_.after(from, 1, [once] { once(fail(Errc::Unreachable)); });
+    if (call.has_found() && env_.foundings_to_refuse > 0) {
+      --env_.foundings_to_refuse;
+      return world_.after(from, 1, [once] { once(fail_without_effect(Errc::NotReady)); });
+    }
     world_.after(from, to_ms(timeout), [once] { once(fail(Errc::Timeout)); });
     if (!arrives(from, *to.machine)) return;
     call.mutable_reader()->set_raft_id(main_.id.value);
