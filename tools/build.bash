@@ -18,10 +18,10 @@ print_estimate() { # [FILE CPU_MINUTES]
   [ $minutes = 0 ] || say "the first build takes about $((minutes / jobs + 2)) minutes with $jobs jobs at 2 GHz"
 }
 
-# With huge pages and larger caches in malloc, a compiler takes a tenth less time.
-with_fast_malloc() {
-  GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864:glibc.malloc.tcache_count=1000 "$@"
-}
+# With huge pages and larger caches in malloc, a compiler takes a tenth less time. The scripts that run both compilers
+# and servers apply the variable to the compilers only.
+export RQ_FAST_MALLOC=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864:glibc.malloc.tcache_count=1000
+with_fast_malloc() { GLIBC_TUNABLES=$RQ_FAST_MALLOC "$@"; }
 
 run_cmake() {
   local output

@@ -18,6 +18,7 @@ from pathlib import Path
 
 PROGRAM = "clang-tidy-22"  # it does not search system headers, and so takes a third of the time of version 16
 PATH_FLAGS = ("-I", "-D", "-std=")
+ENVIRONMENT = {**os.environ, "GLIBC_TUNABLES": os.environ.get("RQ_FAST_MALLOC", "")}  # see tools/build.bash
 
 
 def sources_of(top: Path, compiled: Path) -> list[Path]:
@@ -64,6 +65,13 @@ def digest(path: str) -> str:
     return hashlib.sha256(Path(path).read_bytes()).hexdigest()
 
 
+def split(names: list[str], output: str) -> tuple[list[str], list[str]]:
+    """Separates the files with a compiler error from the others, or else halves the group."""
+    errors = "\n".join(line for line in output.splitlines() if line.endswith("[clang-diagnostic-error]"))
+    apart = [name for name in names[1:] if f"/{name}:" in errors] or names[len(names) // 2 :]
+    return [name for name in names if name not in apart], apart
+
+
 def check(top: Path, build: Path, passed: Path, files: list[str]) -> list[str]:
     known = compile_flags(top, build)
     units = build / "clang-tidy"
@@ -89,10 +97,9 @@ def check(top: Path, build: Path, passed: Path, files: list[str]) -> list[str]:
         stamp = passed / hashlib.sha256("\n".join(inputs).replace(f"{top}/", "").encode()).hexdigest()
         if stamp.exists():
             return ""
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, check=False)
         if len(names) > 1 and "[clang-diagnostic-error]" in done.stdout:
-            half = len(names) // 2
-            problem = "\n".join(filter(None, [check_group(names[:half]), check_group(names[half:])]))
+            problem = "\n".join(filter(None, map(check_group, split(names, done.stdout))))
         else:
             exited = f"{names[0]}: {PROGRAM} exited with {done.returncode}"
             problem = "" if done.returncode == 0 else done.stdout.strip() or done.stderr.strip() or exited
