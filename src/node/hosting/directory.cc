@@ -7,6 +7,7 @@
 #include "base/json_tree.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "hosting/trash_rules.h"
 #include "store/node_file.h"
 
 namespace rq::hosting {
@@ -14,7 +15,6 @@ namespace {
 
 constexpr const char* kCopyFile = "/database.json";
 constexpr std::string_view kUnfinished = ".tmp";
-constexpr auto kTrashTime = std::chrono::hours(24);
 
 Result<> remove_tree(const std::string& path) {
   std::error_code error;
@@ -100,7 +100,7 @@ Result<> DatabaseDirectory::create(catalog::DatabaseId id, const CopyFile& file,
 
 Result<std::string> DatabaseDirectory::trash(catalog::DatabaseId id, const std::string& name, WallTime now) {
   const std::string trash = data_dir_ + "/trash";
-  std::string path = trash + "/" + name + "-" + hex_text(id.value) + "-" + std::to_string(unix_time(now));
+  std::string path = trash + "/" + TrashEntry{name, id.value, unix_time(now)}.file_name();
   RQ_CHECK(disk_.make_dirs(trash));
   RQ_CHECK(disk_.sync_dir(data_dir_));
   RQ_CHECK(disk_.rename(path_of(id), path));
@@ -121,14 +121,10 @@ Result<> DatabaseDirectory::empty_trash(WallTime now, bool disk_is_short) {
   const std::string trash = data_dir_ + "/trash/";
   RQ_TRY(const std::vector<std::string> names, list_if_there(disk_, trash));
   for (const std::string& name : names) {
-    const std::size_t dash = name.rfind('-');
-    // Whatever else somebody has put here stays.
-    if (dash == std::string::npos || dash < 18 || name[dash - 17] != '-' ||
-        !to_number<std::uint64_t>(name.substr(dash - 16, 16), 16))
-      continue;
-    const std::optional<std::uint64_t> since = to_number<std::uint64_t>(name.substr(dash + 1), 10);
-    const bool expired = since && *since <= unix_time(now - kTrashTime);
-    if (!since || (!expired && !disk_is_short)) continue;
+    const std::optional<TrashEntry> entry = TrashEntry::parse(name);
+    if (!entry) continue;
+    const bool expired = entry->has_expired(unix_time(now));
+    if (!expired && !disk_is_short) continue;
     const std::string path = trash + name;
     if (!expired) log::warn("databases", "deleting " + path + " early, because the disk is almost full");
     RQ_CHECK(remove_tree(path));

@@ -1,11 +1,11 @@
 // POST /db/erase/responses and /db/erase/files: the steps of `.erase` that SQL cannot do (docs/reference/erasure.md).
-#include <algorithm>
 #include <atomic>
 #include <string>
 
 #include "base/json_writer.h"
 #include "changes/cdc_config.h"
 #include "executor/settings.h"
+#include "hosting/trash_rules.h"
 #include "services/services.h"
 
 namespace rq::services {
@@ -42,7 +42,8 @@ void erase_responses(const Surroundings& around, const http::Call& call) {
 
 // They may be the only copy of other data, so only the operator removes them.
 Result<std::vector<std::string>> earlier_copies(io::Disk& disk, const DatabaseInfo& database) {
-  std::vector<std::pair<std::string, std::string>> places{{database.node_dir + "/trash/", database.name + "-"},
+  const std::string trash = database.node_dir + "/trash/";
+  std::vector<std::pair<std::string, std::string>> places{{trash, database.name},
                                                           {database.dir + "/staging/", "load-"},
                                                           {database.dir + "/staging/", "state-"},
                                                           {database.dir + "/staging/", "snapshot-"}};
@@ -54,10 +55,8 @@ Result<std::vector<std::string>> earlier_copies(io::Disk& disk, const DatabaseIn
     if (!names && names.error().code == Errc::NotFound) continue;
     RQ_CHECK(names);
     for (const std::string& name : *names) {
-      // NAME-ID-TIME, unless it belongs to a database with a longer name.
-      const bool is_foreign = dir.ends_with("/trash/") &&
-                              std::ranges::count(name, '-') > std::ranges::count(prefix, '-') + 1;
-      if (name.starts_with(prefix) && !is_foreign && !name.ends_with(".note")) paths.push_back(dir + name);
+      const bool matches = dir == trash ? hosting::may_have_data_of(prefix, name) : name.starts_with(prefix);
+      if (matches && !name.ends_with(".note")) paths.push_back(dir + name);
     }
   }
   return paths;
