@@ -21,8 +21,7 @@ std::unique_ptr<RowTransaction> OpenTransaction::choose_row_locks(const Transact
 }
 
 bool OpenTransaction::lock_rows() {
-  if (profile_.busy_timeout_ms != 0)
-    row_wait_until_ = ground_.clock.now() + std::chrono::milliseconds(profile_.busy_timeout_ms);
+  if (allowance_.row_wait.count() > 0) row_wait_until_ = ground_.clock.now() + allowance_.row_wait;
   return wait([this] {
     row_locks_->wait(*turn_, [self = shared_from_this()] {
       self->row_wait_until_ = SteadyTime::max();

@@ -18,6 +18,7 @@ Allowance allowance_of(const Profile& profile, const TransactionOptions& options
   Allowance allowance{.lifetime = options.limits.total * (profile.is_import && !may_overflow ? kImportTimeFactor : 1),
                       .write_timeout = is_migration ? std::chrono::nanoseconds(0) : options.write_timeout,
                       .lock = {.limit = milliseconds(profile.busy_timeout_ms)},
+                      .row_wait = milliseconds(profile.busy_timeout_ms),
                       .queues = profile.is_driver || profile.is_read_committed,
                       .yields = profile.may_yield || !profile.is_driver,
                       .is_extended = is_migration || profile.is_import};

@@ -23,6 +23,7 @@ struct Allowance {
   std::chrono::nanoseconds lifetime{0};
   std::chrono::nanoseconds write_timeout{0};  // of one statement; 0: none
   Gate::Wait lock;
+  std::chrono::nanoseconds row_wait{0};  // for a row lock; 0: until its holder ends
   // It waits for one of -tx-max-open instead of being refused, and for a write that a new leader has inherited. Time
   // spent waiting is not part of its lifetime.
   bool queues = false;

@@ -18,6 +18,11 @@ TEST(WaitingRules, ADriverWaitsWhileTheQueueMovesUnlessItsUserHasSetALimit) {
   EXPECT_EQ(allowed({.is_read_committed = true, .busy_timeout_ms = 7000}).lock.limit, 60s);
 }
 
+TEST(WaitingRules, OnlyTheBusyTimeoutLimitsTheWaitForARow) {
+  EXPECT_EQ(allowed({.is_read_committed = true}).row_wait, 0s);
+  EXPECT_EQ(allowed({.is_read_committed = true, .busy_timeout_ms = 7000}).row_wait, 7s);
+}
+
 TEST(WaitingRules, ADriverYieldsOnlyIfItSaysSo) {
   EXPECT_TRUE(allowed({}).yields);
   EXPECT_FALSE(allowed({.is_driver = true}).yields);
