@@ -91,7 +91,7 @@ void Session::run(std::string sql, Answer answer, bool locks) {
   answer_ = std::move(answer);
   if (turn_ && turn_->set_activity(Gate::Turn::Activity::Idle) == Gate::Turn::Standing::Yielded) {
     ++shared_.concurrent[ConcurrentCounts::Yield];
-    machine_.yielded();
+    machine_.yielded(shared_.settings.turn);
     has_yielded_ = true;
   }
   machine_.request(view_ ? view_->texts() : 0);

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "base/assert.h"
+#include "base/go_text.h"
 
 namespace rq::transaction {
 namespace {
@@ -25,10 +26,14 @@ constexpr std::size_t kRefreshedStatementsMax = 32;
 constexpr const char* kChanged =
     "database is locked: another write changed data that this transaction has read; roll back and retry the "
     "transaction";
-constexpr const char* kChangedAfterYield =
-    "the transaction was rolled back: it held the write lock for too long while other writers were waiting "
-    "(-tx-turn-timeout), and one of them then changed data that it had read";
 constexpr const char* kPragmaTooLate = "PRAGMA concurrent must come before the first read or write of the transaction";
+
+Error changed_after_yield(std::chrono::nanoseconds idle_limit) {
+  return {Errc::TransactionTimeout,
+          "the transaction was rolled back: it held the write lock for too long while other writers were waiting "
+          "(-tx-turn-timeout is " +
+              go_duration_text(idle_limit) + "), and one of them then changed data that it had read"};
+}
 
 }  // namespace
 
@@ -91,8 +96,9 @@ State Machine::refused(const Error& why) {
   return reject(SQLITE_BUSY, "database is locked: " + why.text());
 }
 
-void Machine::yielded() {
+void Machine::yielded(std::chrono::nanoseconds idle_limit) {
   RQ_ASSERT(may_yield());
+  idle_limit_ = idle_limit;
   lock_ = Lock::Yielded;
 }
 
@@ -204,7 +210,7 @@ State Machine::moved(const std::optional<Error>& conflict) {
     moved_for_ = std::exchange(use_, std::nullopt);  // the schema may be another
     return enter(State::Compiling);
   }
-  if (lock_ == Lock::Retaken) return abort({Errc::TransactionTimeout, kChangedAfterYield});
+  if (lock_ == Lock::Retaken) return abort(changed_after_yield(idle_limit_));
   if (mode_ == Mode::FellBack) return abort(*conflict);
   if (lock_ != Lock::ForStatement) return abort({Errc::TransactionLost, kChanged});
   lock_ = Lock::None;  // it has only read, and may continue to read in its view

@@ -8,6 +8,7 @@
 // Threads: one at a time. Crash behavior: it stores nothing.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -89,7 +90,7 @@ class Machine {
   State rejected();
   State abort(Error why);
   // The gate has taken the lock while may_yield(). The next statement waits for it again. The state stays the same.
-  void yielded();
+  void yielded(std::chrono::nanoseconds idle_limit);
 
   // Row locks (row_transaction.h). The transaction then shares the write lock.
   void use_row_locks();  // before the first request
@@ -156,6 +157,7 @@ class Machine {
   std::size_t writes_ = 0;
   bool has_only_settings_ = true;
   bool has_transcript_ = true;
+  std::chrono::nanoseconds idle_limit_{0};  // after which it has yielded, for the error message
   Rejection rejection_;
   Error error_;
 };

@@ -105,15 +105,16 @@ TEST(Machine, AConflictFailsOnlyTheStatementUnlessTheTransactionHasWritten) {
 TEST(Machine, AfterAYieldItContinuesOnlyIfItsReadsAreUnchanged) {
   for (const bool conflicts : {false, true}) {
     Machine machine = having_read(Mode::Immediate);
-    machine.yielded();
+    machine.yielded(std::chrono::seconds(5));
     EXPECT_EQ(run(machine, {.use = reads("a"), .is_lock_free = false}), (States{Locking, Rejecting}));
     const States continued{Locking, LockingTables, Moving, Compiling, Executing};
     const States aborted{Locking, LockingTables, Moving, Aborted};
     EXPECT_EQ(run(machine, {.use = reads("a"), .is_stale = true, .conflicts = conflicts}),
               conflicts ? aborted : continued);
+    EXPECT_EQ(machine.error().text().find("(-tx-turn-timeout is 5s)") != std::string::npos, conflicts);
   }
   Machine machine = having_read(Mode::ReadCommitted);
-  machine.yielded();
+  machine.yielded(std::chrono::seconds(5));
   EXPECT_EQ(run(machine, {.kind = Statement::Rollback, .went = Went::Rollback}), (States{Compiling, Executing, Ended}));
 }
 
@@ -144,7 +145,7 @@ TEST(Machine, RandomRequestsReachEveryStateAndCommitOnlyWithTheLock) {
     Machine machine(static_cast<Mode>(random() % 5));
     if (machine.mode() == Mode::ReadCommitted && one_in(2)) machine.use_row_locks();
     while (machine.state() == Idle) {
-      if (machine.may_yield() && one_in(3)) machine.yielded();
+      if (machine.may_yield() && one_in(3)) machine.yielded(std::chrono::seconds(5));
       Request request{.use = uses[random() % uses.size()],
                       .needs = {.lock = one_in(8)},
                       .is_lock_free = !one_in(6),

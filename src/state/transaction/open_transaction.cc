@@ -411,7 +411,8 @@ void OpenTransaction::set_working(bool working) {
   if (row_locks_ && working) turn_->set_replaying(call_->request.session().replay());
   const Activity busy = allowance_.is_extended ? Activity::Progressing : Activity::Working;
   const Activity idle = allowance_.yields && machine_.may_yield() ? Activity::Yielding : Activity::Idle;
-  if (turn_->set_activity(working ? busy : idle) == Gate::Turn::Standing::Yielded) machine_.yielded();
+  if (turn_->set_activity(working ? busy : idle) == Gate::Turn::Standing::Yielded)
+    machine_.yielded(ground_.options.turn);
 }
 
 bool OpenTransaction::has_turn() const {
