@@ -1,7 +1,8 @@
 #include "sim/session.h"
 
 #include "sql/table_use.h"
-#include "transaction/conflict.h"
+#include "transaction/waiting_rules.h"
+#include "transaction/workspace.h"
 
 namespace rq::sim {
 namespace {
@@ -199,7 +200,7 @@ void Session::lock() {
           taken ? self->machine_.locked() : self->machine_.refused(taken.error());
         });
       },
-      {.per_holder = machine_.mode() == Mode::ReadCommitted});
+      transaction::allowance_of({.is_read_committed = machine_.mode() == Mode::ReadCommitted}, {}).lock);
 }
 
 void Session::lock_tables() {
@@ -230,9 +231,7 @@ Result<std::optional<Error>> Session::move() {
   const auto earlier_reader = std::move(reader_);
   const auto earlier = std::move(view_);
   RQ_CHECK(renew_view());
-  if (!machine_.used().used.empty() && view_->schema() != earlier->schema()) return transaction::schema_conflict();
-  RQ_TRY(const bool same, view_->repeat(*earlier, {}));
-  return same ? std::nullopt : std::optional(Error{Errc::Busy, "others have changed what it has read"});
+  return transaction::repeat_statements(machine_, *earlier, *view_, {});
 }
 
 void Session::execute() {

@@ -7,6 +7,7 @@
 #include "executor/settings.h"
 #include "transaction/row_transaction.h"
 #include "transaction/test_row_leader.h"
+#include "transaction/workspace.h"
 
 namespace rq::transaction::row_model {
 namespace {
@@ -131,8 +132,8 @@ class Client {
     const bool moves = machine_.state() == State::Moving;
     if (rows_) view_.reset();
     std::shared_ptr<View> view = leader_.db.view();
-    if (view_ && (view->schema() != view_->schema() || !view->repeat(*view_, {}).value()))
-      return moves ? machine_.moved(schema_conflict()) : machine_.view_opened();
+    if (const auto conflict = view_ ? repeat_statements(machine_, *view_, *view, {}).value() : std::nullopt)
+      return moves ? machine_.moved(conflict) : machine_.view_opened();
     view_ = std::move(view);
     mark_ = leader_.gate.mark();
     term_ = leader_.db.term;

@@ -19,6 +19,17 @@ constexpr std::size_t kCopiesOfParts = 3;          // at the peak of its commit
 
 }  // namespace
 
+Result<std::optional<Error>> repeat_statements(const Machine& machine, const executor::PrivateView& earlier,
+                                               executor::PrivateView& view,
+                                               const executor::PrivateView::Limits& limits) {
+  // Either decides which tables the earlier statements have used.
+  if (!machine.used().used.empty() && view.schema() != earlier.schema()) return schema_conflict();
+  if (machine.mode() == Mode::FellBack && !executor::same_settings(view.settings(), earlier.settings()))
+    return schema_conflict();
+  RQ_TRY(const bool same, view.repeat(earlier, limits));
+  return same ? std::nullopt : std::optional(conflict_at(view.last_sql()));
+}
+
 // ---- the view
 
 Result<> Workspace::begin(executor::PrivateView& view, sql::PinnedRead& reader) const {
@@ -56,12 +67,7 @@ Result<std::optional<Error>> Workspace::move_view(const Machine& machine, const 
   Views::View view = ground_.views.take();
   auto conflict = [&]() -> Result<std::optional<Error>> {
     RQ_CHECK(begin(*view, *pinned));
-    // Either decides which tables the earlier statements have used.
-    if (!machine.used().used.empty() && view->schema() != view_->schema()) return schema_conflict();
-    if (machine.mode() == Mode::FellBack && !executor::same_settings(view->settings(), view_->settings()))
-      return schema_conflict();
-    RQ_TRY(const bool same, view->repeat(*view_, limits));
-    return same ? std::nullopt : std::optional(conflict_at(view->last_sql()));
+    return repeat_statements(machine, *view_, *view, limits);
   }();
   if (conflict && !*conflict) {
     std::swap(view, view_);

@@ -18,6 +18,11 @@
 
 namespace rq::transaction {
 
+// Repeats the statements of `earlier` in `view`, which has just begun. Returns the conflict if a result differs.
+Result<std::optional<Error>> repeat_statements(const Machine& machine, const executor::PrivateView& earlier,
+                                               executor::PrivateView& view,
+                                               const executor::PrivateView::Limits& limits);
+
 class Workspace {
  public:
   Workspace(Ground& ground, const command::Counters& counters) : ground_(ground), begun_with_(counters) {}
