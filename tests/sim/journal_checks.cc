@@ -49,7 +49,6 @@ JournalChecks::Found JournalChecks::tables(Index index,
   if (copied_ > index) return std::nullopt;
   executor::test::Tables now = read();
   if (copied_ == index) {
-    ++compared_;
     for (const auto& [name, rows] : now)
       if (copy_[name] != rows)
         return "the changes up to index " + std::to_string(index.value) + " make another table " + name;

@@ -28,7 +28,6 @@ class JournalChecks {
   // A database that stands at `index`. It is compared with the copy, if that has come just as far, or the copy begins
   // with it anew: behind a change of the schema, or records that nobody had.
   Found tables(Index index, const std::function<executor::test::Tables()>& read);
-  std::size_t compared() const { return compared_; }
   // The first entry behind `index` that changed a row of a table that is delivered.
   std::optional<Index> next_change(Index index) const;
 
@@ -37,7 +36,6 @@ class JournalChecks {
   std::set<Index> changes_;
   executor::test::Tables copy_;
   Index copied_;  // 0: there is none
-  std::size_t compared_ = 0;
 };
 
 }  // namespace rq::sim

@@ -57,7 +57,7 @@ class Nemesis {
   const Settings& settings_;
   bool over_ = true;
   bool changing_ = false;  // a membership operation is under way
-  unsigned added_ = 0, faults_ = 0;
+  unsigned faults_ = 0;
 };
 
 }  // namespace rq::sim

@@ -258,10 +258,6 @@ class Node final : public replica::Outputs {
     Index first, last;
   };
   using ApplyInput = std::variant<replica::ApplyItem, Replay, raft::SnapshotDescriptor>;
-  struct Written {
-    Index first_entry;
-    replica::PersistItem item;
-  };
   struct Fetch {                           // of an image, in pieces
     std::optional<raft::Message> message;  // the snapshot that it belongs to; none: a state that we asked for
     RaftId source;

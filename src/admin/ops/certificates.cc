@@ -62,8 +62,7 @@ Result<CertificateFacts> read_certificate(const std::string& path) {
   CertificateFacts facts{.subject = common_name(leaf),
                          .names = alternative_names(leaf),
                          .not_before = time_of(X509_get0_notBefore(leaf)),
-                         .not_after = time_of(X509_get0_notAfter(leaf)),
-                         .self_signed = X509_NAME_cmp(X509_get_subject_name(leaf), X509_get_issuer_name(leaf)) == 0};
+                         .not_after = time_of(X509_get0_notAfter(leaf))};
   for (const CertificatePtr& one : chain)
     facts.not_after = std::min(facts.not_after, time_of(X509_get0_notAfter(one.get())));
   return facts;

@@ -15,7 +15,6 @@ struct CertificateFacts {
   std::string subject;             // common name
   std::vector<std::string> names;  // subject alternative names: DNS and IP
   WallTime not_before, not_after;  // of the leaf; not_after the earliest of the chain in the file
-  bool self_signed = false;
 };
 // Errc::Io: cannot be read; BadRequest: not PEM, or no certificate in it.
 Result<CertificateFacts> read_certificate(const std::string& path);

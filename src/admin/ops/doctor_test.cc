@@ -21,7 +21,6 @@ TEST(Certificates, AreReadWithTheirNamesAndDates) {
   ASSERT_TRUE(facts) << facts.error().text();
   EXPECT_EQ(facts->subject, "node one");
   EXPECT_EQ(facts->names, (std::vector<std::string>{"n1.example", "10.0.0.1", "::1"}));
-  EXPECT_FALSE(facts->self_signed);
   const auto left = facts->not_after - SystemClock().wall();
   EXPECT_GT(left, std::chrono::hours(9 * 24));
   EXPECT_LT(left, std::chrono::hours(11 * 24));

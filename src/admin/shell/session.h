@@ -97,7 +97,6 @@ class Session {
   const Client& client() const { return client_; }
   Style style() const { return settings_.style; }
   bool requires_semicolons() const { return settings_.require_semicolons; }
-  const std::string& encoding() const { return settings_.encoding; }
 
   void print(std::string_view text);                // stdout
   void error(std::string_view text, int code = 1);  // "ERR! ..."

@@ -76,7 +76,7 @@ bool blob_text(std::string_view text, std::string& out) {
   return true;
 }
 
-enum class Defect { None, NotJson, NotRequest, Number, Type, TooLarge };
+enum class Defect { None, NotRequest, Number, Type, TooLarge };
 
 // Told of the JSON text by RapidJSON; false ends the reading. Where it stands in the array decides what is allowed.
 class Handler {
@@ -373,7 +373,6 @@ Result<std::size_t> parse(std::string& body, pb::Request& request, bool keep_emp
     case Defect::TooLarge:
       return fail(write_too_large());
     case Defect::None:
-    case Defect::NotJson:
       break;
   }
   return fail(Errc::BadRequest, "invalid JSON body");

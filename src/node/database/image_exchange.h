@@ -59,7 +59,6 @@ class ImageExchange : public std::enable_shared_from_this<ImageExchange> {
     std::uint64_t bytes = 0, received = 0;
   };
   std::vector<Progress> progress() const;  // fetches under way
-  std::uint64_t bytes_sent() const { return server_.bytes_sent(); }
 
  private:
   struct Spread;

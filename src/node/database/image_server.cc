@@ -140,7 +140,6 @@ Result<std::string> ImageServer::piece(const pb::ReadImageRequest& message) {
   } else {
     RQ_TRY(bytes, staged_piece(message.staged(), message.offset(), message.size()));
   }
-  bytes_sent_.fetch_add(bytes.size(), std::memory_order_relaxed);
   return packed_piece(std::move(bytes), message.offset(), message.zstd());
 }
 

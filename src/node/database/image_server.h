@@ -35,8 +35,6 @@ class ImageServer {
   ~ImageServer() { stop(); }
   void stop();
 
-  std::uint64_t bytes_sent() const { return bytes_sent_.load(std::memory_order_relaxed); }
-
  private:
   struct Request {
     pb::ReadImageRequest message;
@@ -52,7 +50,6 @@ class ImageServer {
 
   store::Store& store_;
   const Clock& clock_;
-  std::atomic<std::uint64_t> bytes_sent_{0};
 
   std::mutex mutex_;  // guards the rest
   std::deque<Request> requests_;

@@ -18,7 +18,6 @@ struct Freer {
     Free(object);
   }
 };
-using CtxPtr = std::unique_ptr<SSL_CTX, Freer<&SSL_CTX_free>>;
 using SslPtr = std::unique_ptr<SSL, Freer<&SSL_free>>;
 using StorePtr = std::unique_ptr<X509_STORE, Freer<&X509_STORE_free>>;
 inline void free_names(STACK_OF(X509_NAME) * names) { sk_X509_NAME_pop_free(names, X509_NAME_free); }

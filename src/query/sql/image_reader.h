@@ -19,7 +19,6 @@ class ImageReader {
  public:
   static Result<std::unique_ptr<ImageReader>> open(const std::string& path, const std::string& vfs, const Clock* clock);
 
-  std::uint64_t page_bytes() const { return page_bytes_; }
   std::uint64_t bytes() const { return pages_ * page_bytes_; }
   // Up to `size` bytes from `offset` on, fewer at the end only. Both in whole pages, or Errc::BadRequest.
   Result<std::string> read(std::uint64_t offset, std::size_t size);

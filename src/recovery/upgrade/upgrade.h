@@ -105,7 +105,6 @@ class Upgrade {
   std::optional<Result<>> fetched_;  // guarded by mutex_
   bool fetching_ledger_ = false;
   SteadyTime tell_again_;
-  std::string said_;
 };
 
 }  // namespace rq::upgrade

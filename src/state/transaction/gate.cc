@@ -363,7 +363,6 @@ void Gate::State::give_turn(std::uint64_t id, Calls& calls) {
   Party& party = parties.at(id);
   party.shares == Sharer::No ? void(holder = id) : sharers.push_back(&party);
   held_since = idle_time();
-  ++stats.turns;
   party.at = Party::At::Has;
   calls.push_back([taken = std::move(party.taken)] { taken({}); });
 }

@@ -144,7 +144,7 @@ class Gate {
     bool taken = false;             // somebody has the turn
     std::size_t waiting_turns = 0;  // transactions that wait for it
     std::size_t held_back = 0;      // writes that wait for its end
-    std::uint64_t turns = 0, turns_lost = 0, held_back_ever = 0;
+    std::uint64_t turns_lost = 0, held_back_ever = 0;
     std::size_t sharers = 0;
   };
   Stats stats() const;
