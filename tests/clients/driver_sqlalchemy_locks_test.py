@@ -16,6 +16,7 @@ from sqlalchemy.util import greenlet_spawn
 
 SCHEMA = "CREATE TABLE account(id INTEGER PRIMARY KEY AUTOINCREMENT, balance INTEGER); INSERT INTO account VALUES(1, 0)"
 SETTINGS = [{"isolation_level": READ_COMMITTED}, {"in_url": "isolation_level=READ_COMMITTED"}]
+SETTINGS += [{"in_url": "transaction_mode=read_committed"}]
 FLOWS = []
 
 

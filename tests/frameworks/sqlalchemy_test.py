@@ -137,7 +137,7 @@ def test_concurrent_inserts_take_the_lock_only_for_keys_that_can_be_read():
         with concurrent.begin() as other:
             insert(other, name)
 
-    concurrent = sa.create_engine(url.replace("READ_COMMITTED", "CONCURRENT") + "&statement_timeout=60")
+    concurrent = sa.create_engine(url.replace("read_committed", "concurrent") + "&statement_timeout=60")
     with concurrent.begin() as connection:
         for name in "ab":
             insert(connection, name)

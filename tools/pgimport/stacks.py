@@ -195,7 +195,7 @@ DJANGO = Stack(
     cautions={"interval": "", "array": "is a JSON array; replace ArrayField with JSONField"},
     index_suffixes=("_uniq",),
     settings='{"ENGINE": "rqlitepp.django", "HOST": "db1,db2,db3", "NAME": "DATABASE", "USER": "USER", '
-    '"PASSWORD": "SECRET", "OPTIONS": {"transaction_mode": "READ COMMITTED", "tls": True, "ca": "ca.pem", '
+    '"PASSWORD": "SECRET", "OPTIONS": {"transaction_mode": "read_committed", "tls": True, "ca": "ca.pem", '
     '"compatibility": "postgresql"}}',
 )
 
@@ -219,8 +219,8 @@ SQLALCHEMY = Stack(
         "interval": "can be compared, but not added in SQL",
         "array": "is a JSON array; replace ARRAY with JSON",
     },
-    settings="sqlite+rqlitepp://USER:SECRET@/DATABASE?host=db1,db2,db3&tls=on&ca=ca.pem&isolation_level=READ_COMMITTED"
-    "&compatibility=postgresql",
+    settings="sqlite+rqlitepp://USER:SECRET@/DATABASE?host=db1,db2,db3&tls=on&ca=ca.pem"
+    "&transaction_mode=read_committed&compatibility=postgresql",
 )
 
 JDBC = Stack(

@@ -3,7 +3,7 @@
 `rqlitepp.aio` has the same interface for asyncio. `rqlitepp.sqlalchemy` and `rqlitepp.django` build on this module.
 
 >>> import rqlitepp
->>> db = rqlitepp.connect("rqlite://localhost:4001")
+>>> db = rqlitepp.connect("rqlite://localhost:4001?transaction_mode=read_committed")
 >>> cursor = db.execute("CREATE TABLE IF NOT EXISTS orders(id INTEGER PRIMARY KEY, item TEXT)")
 >>> with db:  # commits, or rolls back after an exception
 ...     db.execute("INSERT INTO orders(item) VALUES(?) RETURNING item", ["teapot"]).fetchall()
