@@ -59,6 +59,7 @@ CLAIMS = {
         "A driver's wait": ["cluster/write_lock:drivers_wait_while_the_queue_moves_and_other_clients_do_not"],
         "Any other wait": ["cluster/write_lock:drivers_wait_while_the_queue_moves_and_other_clients_do_not"],
         "The same waits": ["drivers/waiting:a_failed_wait_leaves_the_transaction_open"],
+        "Waiting for a row lock": ["drivers/row_locks:waiters_are_served_in_order_and_the_last_one_ends_a_deadlock"],
         "Delaying a leadership": ["cluster/failover:a_transfer_waits_for_open_transactions_and_new_ones_wait_for_it"],
         "Replaying a request": [Unreachable("too slow; http/replay_context_test.cc checks it")],
         "A driver's attempts": ["drivers/scenarios:only_what_may_have_committed_has_an_unknown_outcome"],
