@@ -43,7 +43,10 @@ STEPS = {
         "tests/drivers/* clients/*",
     ),
     "simulator": ("./dev sim --fresh 200", "tests/sim/* tests/support/*.cc tests/support/*.h src/*/test_*"),
-    "models": ("RQ_MODEL_SEEDS=2000 ./dev test -V -L model", "src/*/model_test.cc src/*/test_* tests/support/*"),
+    "models": (
+        "RQ_MODEL_SEEDS=2000 ./dev test -V -L model && RQ_MODEL_SEEDS=10000 ./dev test -V -R unit_transaction",
+        "src/*model_test.cc src/*/test_* tests/support/*",
+    ),
     "oracle": ("./dev oracle --seconds 120", "tests/oracle/*"),
     "torture": ("./dev torture --minutes 5 --databases all", "tests/torture/torture.py tests/cluster/*.cc"),
     "operations": ("./dev operations --minutes 2", "tests/torture/operations.py"),
