@@ -61,17 +61,26 @@ def use_current_rust_profiles(source: Path) -> None:
         manifest.write_text(manifest.read_text().partition(section)[0] + section + profiles)
 
 
+def build_environment(source: Path) -> dict[str, str]:
+    """Selects clang, which is faster than GCC, if the release supports it."""
+    environment = {**os.environ, "GLIBC_TUNABLES": os.environ.get("RQ_FAST_MALLOC", "")}  # see tools/build.bash
+    script, clang = source / "tools/build.bash", "clang++-19"
+    if script.exists() and clang in script.read_text() and shutil.which(clang):
+        environment.setdefault("CXX", clang)
+    return environment
+
+
 def build(commit: str, source: Path) -> Path:
     extract(commit, source)
     for module in source.glob("cmake/*.cmake"):  # COLD components, which otherwise cannot use the precompiled headers
-        module.write_text(module.read_text().replace(" -O1", " -O0"))
+        module.write_text(re.sub(" -O[1sz]", " -O0", module.read_text()))
     use_current_rust_profiles(source)
     directory, log = source / "build/plain", source / "build.log"
     options = ["-DCMAKE_BUILD_TYPE=None", "-DRQ_TESTS=OFF", "-DRQ_WERROR=OFF", "-DCCACHE=OFF", *share_crates(source)]
     configure = ["cmake", "-G", "Ninja", "-S", str(source), "-B", str(directory), *options]
     for command in (configure, ["cmake", "--build", str(directory), "--target", "rqlited"]):
         with log.open("w") as file:
-            if subprocess.run(command, stdout=file, stderr=file, check=False).returncode != 0:
+            if subprocess.call(command, env=build_environment(source), stdout=file, stderr=file) != 0:
                 sys.exit(f"{log.read_text()[-3000:]}\ncannot build {commit}; the complete output is in {log}")
     return directory / "bin/rqlited"
 
