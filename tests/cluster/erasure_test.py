@@ -78,6 +78,22 @@ def test_no_file_has_the_data_and_a_node_that_is_down_is_reported() -> None:
         assert_equal_databases(cluster)
 
 
+def test_the_trash_of_this_database_is_reported_but_not_that_of_a_longer_name() -> None:
+    with SecureCluster(1, history=False) as cluster:
+        node = cluster.start().any()
+        trash = Path(node.dir, "trash")
+        for name in ("shop", "shop-eu"):
+            assert node.request("PUT", f"/databases/{name}", {})[0] == 201
+            write(node, f"/d/{name}", "CREATE TABLE t(v)")
+            assert node.request("DELETE", f"/databases/{name}")[0] == 200
+        wait_for(lambda: len(list(trash.glob("shop-*"))) == 2, "both databases in the trash")
+        assert node.request("PUT", "/databases/shop", {})[0] == 201
+        for suffix in ("", ".bak"):
+            entries = [entry.rename(f"{entry}{suffix}") for entry in list(trash.iterdir())]
+            report = cluster.shell("-D", "shop", "-e", ".erase", status=1)
+            assert all((entry.name in report) != entry.name.startswith("shop-eu") for entry in entries), report
+
+
 def test_spatial_indexes_lose_deleted_entries_and_keep_the_others() -> None:
     tables = {
         "one's": ("rtree(id, a, b, +note)", "id, a, b, note", "i, i, i, 'x'"),

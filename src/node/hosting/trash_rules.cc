@@ -29,8 +29,9 @@ bool TrashEntry::has_expired(std::uint64_t now_unix_seconds) const {
 }
 
 bool may_have_data_of(std::string_view database, std::string_view file_name) {
-  const std::optional<TrashEntry> entry = TrashEntry::parse(file_name);
-  return entry ? entry->database == database : file_name.starts_with(std::string(database) + "-");
+  for (std::string_view stem = file_name; !stem.empty(); stem.remove_suffix(1))
+    if (const std::optional<TrashEntry> entry = TrashEntry::parse(stem)) return entry->database == database;
+  return file_name.starts_with(std::string(database) + "-");
 }
 
 }  // namespace rq::hosting

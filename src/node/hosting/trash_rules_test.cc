@@ -30,6 +30,9 @@ TEST(TrashRules, FindsTheCopiesOfADatabaseButNotThoseOfALongerName) {
   EXPECT_TRUE(may_have_data_of("shop", "shop-00000000000000ab-1"));
   EXPECT_TRUE(may_have_data_of("shop", "shop-00000000000000ab-1-keep"));
   EXPECT_FALSE(may_have_data_of("shop", "shop-eu-00000000000000ab-1"));
+  EXPECT_FALSE(may_have_data_of("shop", "shop-eu-00000000000000ab-1.bak"));
+  EXPECT_TRUE(may_have_data_of("shop-eu", "shop-eu-00000000000000ab-1.bak"));
+  EXPECT_TRUE(may_have_data_of("shop", "shop-old"));
   EXPECT_FALSE(may_have_data_of("shop", "shopping"));
 }
 
