@@ -65,9 +65,22 @@ class Gorm:
         return ["./shop", *self.arguments], versions
 
 
+class GormExample:
+    """The example of the API documentation, with the version of GORM that the dialect's go.mod names."""
+
+    def install(self, folder: str) -> tuple[list[str], str]:
+        go, module = tool("go"), os.path.join(HERE, "../../clients/go/rqlitegorm")
+        build(["env", "CGO_ENABLED=0", go, "test", "-c", "-o", os.path.join(folder, "example")], module)
+        version = call("go list", [go, "list", "-m", "gorm.io/gorm"], module).strip()
+        url = "rqlite://$RQ_SINGLE?transaction_mode=read_committed"
+        command = f'RQLITEPP_TEST_URL="{url}" ./example -test.v | sed "s/^--- PASS:/ok/"'
+        return ["bash", "-o", "pipefail", "-c", command], version
+
+
 CLIENTS = {
     "rqlitepp-go": GoDriver(),
     "rqlitepp-go-workers": GoWorkers(),
     "rqlitepp-gorm": Gorm("dialect"),
+    "rqlitepp-gorm-example": GormExample(),
     "availability-gorm": Availability("Go", Gorm()),
 }
