@@ -4,7 +4,7 @@ set(RQ_PROFILE "" CACHE STRING "generate: build with instrumentation; use: optim
 
 if(RQ_PROFILE STREQUAL generate)
   add_compile_options(-fprofile-generate)
-  add_library(rq_profile_exit OBJECT ${CMAKE_CURRENT_LIST_DIR}/profile_exit.c)
+  add_library(rq_profile_exit STATIC ${CMAKE_CURRENT_LIST_DIR}/profile_exit.c)
   link_libraries(rq_profile_exit -fprofile-generate -Wl,--wrap=_exit)
 elseif(RQ_PROFILE STREQUAL use)
   # Threads race for the counters, and code that the training does not reach is still optimized for speed.
