@@ -12,7 +12,7 @@ build_jobs() {
 # shellcheck disable=SC2120 # ./dev passes the arguments
 print_estimate() { # [FILE CPU_MINUTES]
   local minutes=0 jobs
-  [ -e build/release/bin/rqlited ] || minutes=26
+  [ -e build/release/bin/rqlited ] || minutes=36
   [ $# = 0 ] || [ -e "build/release/$1" ] || minutes=$((minutes + $2))
   jobs=$(build_jobs)
   [ $minutes = 0 ] || say "the first build takes about $((minutes / jobs + 2)) minutes with $jobs jobs at 2 GHz"
@@ -91,7 +91,7 @@ record_profile() {
   install_missing build
   sources=$({ find src cmake bench/train.py Cargo.* CMakeLists.txt -type f | sort | xargs -d '\n' sha256sum; g++ --version; } | sha256sum)
   [ "$(cat $directory/profiled 2> /dev/null)" != "$sources" ] || return 0
-  say "the server is built twice, to optimize it with a profile: about 75 CPU minutes"
+  say "the server is built twice, to optimize it with a profile: more than an hour of CPU time"
   install_packages iproute2 openssl wrk
   rm -f $directory/profiled
   configure release-optimized RQ_PROFILE=generate
