@@ -1,8 +1,27 @@
 package rqlitepp
 
-import "bytes"
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"net/http"
+	"strings"
+)
 
 const lengthDigitsMax = 9 // so that an int holds the length
+
+// readFinalHead skips the informational responses that a reverse proxy may send first.
+func readFinalHead(reader *bufio.Reader) (*http.Response, error) {
+	for {
+		head, err := http.ReadResponse(reader, nil)
+		if err == nil && strings.Contains(head.Status, "\r") { // net/http checks only the headers for it
+			return nil, errors.New("the response has a carriage return within its status line")
+		}
+		if err != nil || head.StatusCode >= http.StatusOK {
+			return head, err
+		}
+	}
+}
 
 // parseUsualHead recognizes the head of a successful response that has a length and keeps the connection open. The
 // data must begin with all of it. It returns false for everything else, which net/http then parses.

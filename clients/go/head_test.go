@@ -44,7 +44,7 @@ func TestAResponseMayArriveInPiecesOrChunks(t *testing.T) {
 		t.Error("a node's head is not usual")
 	}
 	chunked := "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n{\r\nf7\r\n" + insertBody[1:] + "\r\n0\r\n\r\n"
-	for _, text := range []string{insertHead + insertBody, chunked} {
+	for _, text := range []string{insertHead + insertBody, chunked, "HTTP/1.1 103 Early Hints\r\n\r\n" + chunked} {
 		for _, source := range []io.Reader{strings.NewReader(text), iotest.OneByteReader(strings.NewReader(text))} {
 			if r, closes, err := receiveFrom(source); err != nil || closes || string(r.body.envelope) != insertBody {
 				t.Error(r, closes, err)
@@ -54,6 +54,14 @@ func TestAResponseMayArriveInPiecesOrChunks(t *testing.T) {
 			if _, _, err := receiveFrom(strings.NewReader(text[:end])); err == nil {
 				t.Errorf("%q is complete", text[:end])
 			}
+		}
+	}
+}
+
+func TestABareCarriageReturnDoesNotHideAHeader(t *testing.T) {
+	for _, start := range []string{"HTTP/1.1 200 OK", "HTTP/1.1 200 OK\r\nA: b"} {
+		if _, _, err := receiveFrom(strings.NewReader(start + "\rContent-Length: 1\r\n\r\n{}")); err == nil {
+			t.Errorf("%q is accepted", start)
 		}
 	}
 }

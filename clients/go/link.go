@@ -86,7 +86,7 @@ func (l *link) receive() (r response, closes bool, err error) {
 		body, err := l.readBody(io.LimitReader(l.reader, int64(bodyBytes)), bodyBytes)
 		return response{status: http.StatusOK, body: body}, false, err
 	}
-	head, err := http.ReadResponse(l.reader, nil)
+	head, err := readFinalHead(l.reader)
 	if err != nil {
 		return response{}, true, err
 	}

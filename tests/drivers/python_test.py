@@ -170,6 +170,7 @@ def test_the_parsers_accept_any_split_and_survive_any_input():
     dice = random.Random(1)
     responses = [
         b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello",
+        b"HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello",
         b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2;x=y\r\nhe\r\n3\r\nllo\r\n0\r\nTrailer: 1\r\n\r\n",
     ]
 
@@ -189,6 +190,18 @@ def test_the_parsers_accept_any_split_and_survive_any_input():
             read(bytes(damaged))
         with contextlib.suppress(rqlitepp.ProgrammingError):
             _statement.examine("".join(dice.choices([*"'\"`[]?:$;()-/*\n 9é", "WITH", "PRAGMA", "RELEASE"], k=8)))
+
+
+def test_a_response_with_ambiguous_framing_is_refused():
+    for rest in [
+        b"\rContent-Length: 1\r\n\r\nab",
+        b"\r\nA: b\rTransfer-Encoding: chunked\r\nContent-Length: 5\r\n\r\n0\r\n\r\n",
+        b"\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nab",
+        b"\r\ncontent-length: 1\r\nContent-Length: 2\r\n\r\nab",
+        b"\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n",
+        b"\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nab\r\n0\r\n\r\n",
+    ]:
+        raised(_http.Lost, _http.ResponseReader().feed, b"HTTP/1.1 200 OK" + rest)
 
 
 def test_a_response_in_one_piece_is_read_like_one_in_several():

@@ -74,8 +74,12 @@ def _parse_head(head: bytes) -> tuple[int, dict[str, str]]:
     first, *lines = head.decode("latin-1").split("\r\n")
     if not first.startswith("HTTP/1."):
         raise ValueError(first)
-    fields = (line.partition(":") for line in lines)
-    return int(first.split(" ")[1]), {name.lower(): value.strip() for name, _, value in fields}
+    if head.count(b"\r") != len(lines):
+        raise ValueError("a carriage return within a line")
+    fields = [(name.lower(), value.strip()) for name, _, value in (line.partition(":") for line in lines)]
+    if len({value for name, value in fields if name == "content-length"}) > 1:
+        raise ValueError("two different lengths")
+    return int(first.split(" ")[1]), dict(fields)
 
 
 @functools.lru_cache(maxsize=16)
@@ -83,8 +87,15 @@ def _usual_headers(start: bytes) -> Mapping[str, str] | None:
     """Of a head up to its Content-Length, which changes only with the date. None: it needs the general parser."""
     if not start.startswith(b"HTTP/1.1 200 ") or b"\r\n\r\n" in start + b"\r\n":
         return None
-    _, headers = _parse_head(start)
-    return None if "transfer-encoding" in headers or _asks_to_close(headers) else headers
+    try:
+        _, headers = _parse_head(start)
+    except ValueError:
+        return None
+    return None if _is_framed(headers) or _asks_to_close(headers) else headers
+
+
+def _is_framed(headers: Mapping[str, str]) -> bool:
+    return "content-length" in headers or "transfer-encoding" in headers
 
 
 def _asks_to_close(headers: Mapping[str, str]) -> bool:
@@ -131,13 +142,17 @@ class _Input:
         self._ended = not data
 
     def parse(self) -> Generator[None, None, Response]:
-        response = Response(*_parse_head((yield from self._until(b"\r\n\r\n"))))
-        is_framed = "content-length" in response.headers or "transfer-encoding" in response.headers
-        response.closes = not is_framed or _asks_to_close(response.headers)
-        if response.headers.get("transfer-encoding", "").lower() == "chunked":
+        while (response := Response(*_parse_head((yield from self._until(b"\r\n\r\n"))))).status < 200:
+            pass  # a reverse proxy may send informational responses first
+        response.closes = not _is_framed(response.headers) or _asks_to_close(response.headers)
+        coding = response.headers.get("transfer-encoding", "identity").lower()
+        if coding not in ("chunked", "identity"):
+            raise ValueError("an unsupported Transfer-Encoding")
+        if coding == "chunked":
             while size := int((yield from self._until(b"\r\n")).partition(b";")[0], 16):
                 yield from self._take(size)
-                yield from self._until(b"\r\n")
+                if (yield from self._until(b"\r\n")):
+                    raise ValueError("a chunk that exceeds its size")
             while (yield from self._until(b"\r\n")):  # trailers
                 pass
         elif "content-length" in response.headers:

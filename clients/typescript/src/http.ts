@@ -81,6 +81,7 @@ export class ResponseParser implements Response {
   }
 
   #takeLine(line: string): void {
+    if (line.includes("\r")) throw malformed("a carriage return within a line");
     switch (this.#state) {
       case "status":
         if (line) this.#takeStatus(line);

@@ -64,6 +64,10 @@ function nodes(text) {
   });
 }
 
+// RFC 9110 allows a tab after a header's value (5.5), and lets a client ignore any unexpected 1xx status (15.2).
+// node:http does neither, so it gets an equivalent text.
+const forNode = (text) => text.replace(/chunked\t/i, "chunked ").replace(/^HTTP\/1\.1 101/, "HTTP/1.1 103");
+
 test("a response reads as in node:http, however it is split, and a truncated one is incomplete", async () => {
   for (let round = 0; round < 500; round++) {
     const { text, framing } = randomResponse();
@@ -73,7 +77,7 @@ test("a response reads as in node:http, however it is split, and a truncated one
     if (framing !== "close") assert.equal(ours(text.slice(0, -1 - below(pick([5, text.length])))), undefined);
 
     const damaged = mutate(text, CHARACTERS);
-    const [found, judged] = [ours(damaged), await nodes(damaged)];
+    const [found, judged] = [ours(damaged), await nodes(forNode(damaged))];
     assert.deepEqual(ours(damaged), found, JSON.stringify(damaged));
     if (found && judged) assert.deepEqual([found.status, found.body], [judged.status, judged.body], damaged);
   }
@@ -89,6 +93,12 @@ test("ambiguous framing and endless headers are refused", () => {
     `${"A: b\r\n".repeat(20_000)}\r\n`,
   ]) {
     assert.equal(ours(`HTTP/1.1 200 OK\r\n${rest}`), undefined, rest.slice(0, 80));
+  }
+});
+
+test("a bare carriage return does not hide a header", () => {
+  for (const start of ["HTTP/1.1 200 OK", "HTTP/1.1 200 OK\r\nA: b"]) {
+    assert.equal(ours(`${start}\rTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n`), undefined, start);
   }
 });
 

@@ -99,6 +99,7 @@ public final class ParsersTest {
         for (String wire : List.of("SSH-2.0\r\n\r\n", "HTTP/1.1 2000\r\n\r\n", OK + "Content-Length: -1\r\n\r\n",
                 OK + "Content-Length: 1\r\nContent-Length: 2\r\n\r\nab", OK + "Transfer-Encoding: gzip\r\n\r\n",
                 OK + "Content-Length: 99999999999999999999\r\n\r\n", OK + "A: b\r\n".repeat(100_000) + "\r\n",
+                "HTTP/1.1 200 OK\rContent-Length: 1\r\n\r\nab", OK + "A: b\rContent-Length: 1\r\n\r\nab",
                 CHUNKED + "1\r\nab\r\n0\r\n\r\n", CHUNKED + "-1\r\n\r\n", CHUNKED + "ffffffffffffffff\r\n\r\n")) {
             assert isRefused(wire) : wire;
         }

@@ -191,6 +191,11 @@ final class Response implements AutoCloseable {
             lineEnd = line.length;
         }
         lineEnd -= lineEnd > lineBegin && line[lineEnd - 1] == '\r' ? 1 : 0;
+        for (int i = lineBegin; i < lineEnd; i++) {
+            if (line[i] == '\r') {
+                throw new ProtocolException("the response has a carriage return within a line");
+            }
+        }
         return lineEnd > lineBegin;
     }
 
