@@ -115,6 +115,15 @@ Result<std::shared_ptr<Segment>> Files::find_segment(Index after, SegmentHeader&
   return std::shared_ptr<Segment>();
 }
 
+// After a failed sync, the header of a new file may be only in the page cache, which can evict it between two reads.
+// So it counts only if it is still valid after it has been rewritten and synced.
+Result<std::shared_ptr<Segment>> Files::find_durable_segment(Index after, Index durable, SegmentHeader& header) {
+  RQ_TRY(auto segment, find_segment(after, header));
+  if (!segment || after < durable) return segment;
+  RQ_CHECK(io::write_again(*segment->file, 0, kSegmentHeaderBytes));
+  return find_segment(after, header);
+}
+
 Result<std::shared_ptr<Segment>> Files::create_segment(const SegmentHeader& header) {
   auto segment = std::make_shared<Segment>();
   segment->path = path_of(header.after);
@@ -144,11 +153,11 @@ Result<> Files::look(Index from, Index durable) {
   SegmentHeader header;
   std::shared_ptr<Segment> segment;
   while (at != there.begin() && !segment) {
-    RQ_TRY(segment, find_segment(*--at, header));
+    RQ_TRY(segment, find_durable_segment(*--at, durable, header));
   }
   for (auto later = behind; later != there.end() && !segment; ++later) {
     at = later;
-    RQ_TRY(segment, find_segment(*at, header));
+    RQ_TRY(segment, find_durable_segment(*at, durable, header));
   }
   if (!segment) return {};
   End end{header.after, 0, kSegmentHeaderBytes, segment->chain, header.delivered, header.missing};
@@ -160,7 +169,7 @@ Result<> Files::look(Index from, Index durable) {
     if (!ends_.empty() && ends_.back().segment == end.segment) end = ends_.back();
     if (++at == there.end() || *at != end.index) break;
     const std::uint32_t chain = end.chain;
-    RQ_TRY(auto next, find_segment(*at, header));
+    RQ_TRY(auto next, find_durable_segment(*at, durable, header));
     if (!next || header.chain != chain || header.previous != segment->after) break;
     segment = std::move(next);
     end.at = kSegmentHeaderBytes;

@@ -118,6 +118,7 @@ class Files final : public Journal {
   Result<std::vector<Index>> names() const;
   Result<std::shared_ptr<Segment>> open_segment(Index after, SegmentHeader& header) const;
   Result<std::shared_ptr<Segment>> find_segment(Index after, SegmentHeader& header) const;
+  Result<std::shared_ptr<Segment>> find_durable_segment(Index after, Index durable, SegmentHeader& header);
   Result<> look_into(const std::shared_ptr<Segment>& segment, End end, Index from, Index durable);
   Result<> find_older();
   Result<> remove_others();

@@ -242,6 +242,46 @@ TEST(JournalTest, RemembersWhatWasDelivered) {
   EXPECT_EQ(files.held().delivered_history, 77u);
 }
 
+// Starts a new file, fails to sync it, and returns the durable index.
+Index leave_header_in_page_cache(Scribe& scribe, bool is_first_file) {
+  scribe.entry(Index{2}, [&] { scribe.insert("t", 1, {{"a", std::string(70'000, 'x')}}); });
+  EXPECT_TRUE(scribe.files().sync());
+  if (is_first_file) {
+    EXPECT_TRUE(scribe.files().end());
+  } else {
+    scribe.entry(Index{3});
+  }
+  scribe.disk().fail_syncs(Errc::Io);
+  EXPECT_FALSE(is_first_file ? scribe.files().begin(Index{2}, false) : scribe.files().sync());
+  scribe.disk().heal();
+  EXPECT_FALSE(scribe.disk().contents("/data/journal/00000000000000000002").empty());
+  return Index{2};
+}
+
+TEST(JournalTest, KeepsLaterRecordsIfAnUnsyncedHeaderIsEvictedDuringRecovery) {
+  for (const auto& [is_first_file, from] : {std::pair(true, Index{2}), {false, Index{1}}, {false, Index{2}}}) {
+    for (std::uint64_t call = 1; call <= 40; ++call) {
+      SCOPED_TRACE(::testing::Message() << "first " << is_first_file << ", from " << from.value << ", call " << call);
+      Scribe scribe({.segment_bytes = 64u << 10});
+      const Index durable = leave_header_in_page_cache(scribe, is_first_file);
+      scribe.disk().drop_lost_pages_at(call);
+      Files files({.disk = &scribe.disk(), .dir = "/data/journal"});
+      ASSERT_TRUE(files.look(from, durable));
+      ASSERT_TRUE(files.stand_at(files.reaches(Index{3}) ? Index{3} : durable));
+      files.open_record(Index{4}, 0);
+      ASSERT_TRUE(files.write());
+      files.publish();
+      ASSERT_TRUE(files.sync());
+
+      SeededRng rng(call);
+      scribe.disk().lose_power(rng, MemoryDisk::Loss::All);
+      Files restarted({.disk = &scribe.disk(), .dir = "/data/journal"});
+      ASSERT_TRUE(restarted.look(Index{4}, Index{4}));
+      EXPECT_TRUE(restarted.reaches(Index{4}));
+    }
+  }
+}
+
 TEST(JournalTest, ServesReadersWhileItIsWritten) {
   Scribe scribe({.segment_bytes = 64u << 10, .piece_weight = 2000});
   constexpr std::uint64_t kLast = 3000;
