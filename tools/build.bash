@@ -49,7 +49,21 @@ configure() { # PRESET [VARIABLE=VALUE...]
   python3 -B tools/unity.py "$directory/units.cmake" # edits can change the groups; CMake then runs again
 }
 
+# apt gives an upgraded header the modification time of its package, so ninja may see no change, while clang refuses
+# the precompiled header. The time of the last status change reveals the upgrade.
+remove_stale_precompiled_headers() { # DIRECTORY
+  local file changed
+  for file in "$1"/CMakeFiles/*/*.pch; do
+    [ -e "$file" ] || continue
+    # shellcheck disable=SC2185 # find reads the paths from its input
+    changed=$(ninja -C "$1" -t deps "${file#"$1"/}" | sed -n 's|^  */|/|p' | tr '\n' '\0' |
+      find -files0-from - -cnewer "$file" 2>&1) || true # a missing header has changed too
+    [ -z "$changed" ] || rm "$file"
+  done
+}
+
 compile() { # PRESET TARGET...
+  remove_stale_precompiled_headers "build/$1"
   NINJA_STATUS='[%f of %t, %e s] ' with_fast_malloc cmake --build "build/$1" -j "$(build_jobs)" --target "${@:2}"
 }
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""What tools/system.bash installs and changes on systems that a stub of apt describes."""
+"""What tools/system.bash installs and changes on systems that a stub of apt describes, and builds after an upgrade."""
 
+import os
 import subprocess
 import tempfile
 import unittest
@@ -65,6 +66,30 @@ class Packages(unittest.TestCase):
             output, sources = install(system, offered, security)
             self.assertTrue(output.startswith("nothing was installed") and needed in output, output)
             self.assertEqual(sources, [])
+
+
+class Upgrades(unittest.TestCase):
+    def test_a_precompiled_header_is_removed_only_after_one_of_its_headers_was_replaced(self):
+        directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        header, precompiled = directory / "used.h", directory / "CMakeFiles/headers.dir/a.pch"
+        header.touch()
+        (directory / "build.ninja").write_text(
+            f"rule compile\n  command = echo $out: {header} > a.d && echo > $out\n  depfile = a.d\n  deps = gcc\n"
+            f"build {precompiled.relative_to(directory)}: compile\n"
+        )
+        subprocess.run(["ninja", "-C", directory], stdout=subprocess.DEVNULL, check=True)
+
+        def survives_upgrade_of(file):
+            file.touch()
+            os.utime(file, (1, 1))
+            while file.stat().st_ctime_ns <= precompiled.stat().st_mtime_ns:  # until the file system's clock ticks
+                os.utime(file, (1, 1))
+            script = '. tools/build.bash; remove_stale_precompiled_headers "$0"'
+            subprocess.run(["bash", "-euo", "pipefail", "-c", script, directory], cwd=TOP, check=True)
+            return precompiled.exists()
+
+        self.assertTrue(survives_upgrade_of(directory / "unused.h"))
+        self.assertFalse(survives_upgrade_of(header))
 
 
 if __name__ == "__main__":
