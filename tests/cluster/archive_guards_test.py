@@ -13,7 +13,7 @@ import databases_harness as databases
 from archive_faults_test import megabytes
 from archive_test import TABLE, backup, saved
 from databases_harness import PATIENCE
-from harness import Cluster, run_tests, wait_for
+from harness import LONG_TIMEOUTS, Cluster, run_tests, wait_for
 from history_harness import Archive, archiving_cluster, insert, new_key, sync, transfer_leadership
 from history_stores import Directory
 from object_stores import Refused
@@ -111,7 +111,7 @@ def test_other_buckets_get_no_checksums():
 
 
 def check_handover(hand_over, *flags):
-    with archiving_cluster(1, flags, interval="1h") as (cluster, archive, model):
+    with archiving_cluster(1, [*LONG_TIMEOUTS, *flags], interval="1h") as (cluster, archive, model):
         old = cluster.leader()
         sync(old)
         for row in range(60):  # so many that the others get a snapshot instead of the log
@@ -144,7 +144,7 @@ def test_nor_the_removal_of_the_leader():
 
 
 def test_nor_the_spreading_of_leaders():
-    with archiving_cluster(1, interval="1h") as (cluster, archive, _):
+    with archiving_cluster(1, LONG_TIMEOUTS, interval="1h") as (cluster, archive, _):
         old = cluster.leader()
         for name in ("a", "b"):
             own = databases.create(old, name, TABLE)

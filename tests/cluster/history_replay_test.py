@@ -16,7 +16,7 @@ import time
 from pathlib import Path
 
 import runaway_test
-from harness import BINARY, SHORT_TIMEOUTS, Node, Skip, run_tests, wait_for
+from harness import BINARY, LONG_TIMEOUTS, SHORT_TIMEOUTS, Node, Skip, run_tests, wait_for
 from history_harness import (
     NEXT_ENGINE,
     TABLE,
@@ -297,11 +297,11 @@ def test_a_poison_entry_is_not_replayed():
 
 
 def test_a_leader_that_joined_with_a_snapshot_continues_the_timeline():
-    with archiving_cluster(1) as (cluster, archive, model):
+    with archiving_cluster(1, LONG_TIMEOUTS) as (cluster, archive, model):
         first = cluster.leader()
         cluster.outgrow_log()
         (before,) = write_segments(model, first, 1)
-        cluster.nodes.append(Node(cluster.base, "n2", archive.flags))
+        cluster.nodes.append(Node(cluster.base, "n2", first.args))
         second = cluster.nodes[-1].start(join=[first.raft_addr]).wait_ready()
         cluster.wait_voters(2)
         sync(first)
@@ -313,11 +313,11 @@ def test_a_leader_that_joined_with_a_snapshot_continues_the_timeline():
 
 
 def test_membership_changes_and_a_leader_that_joined_later():
-    with archiving_cluster(1) as (cluster, archive, model):
+    with archiving_cluster(1, LONG_TIMEOUTS) as (cluster, archive, model):
         first = cluster.leader()
         indexes = write_segments(model, first, 2)
         for name, flags in (("n2", []), ("replica", ["-raft-non-voter"])):
-            cluster.nodes.append(Node(cluster.base, name, archive.flags + flags))
+            cluster.nodes.append(Node(cluster.base, name, first.args + flags))
             cluster.nodes[-1].start(join=[first.raft_addr]).wait_ready()
             indexes += write_segments(model, cluster.nodes[-1], 1, name)
         second = cluster.by_id("n2")

@@ -20,7 +20,7 @@ import threading
 
 import proof_test
 from databases_harness import create, drop
-from harness import Cluster, Node, free_port, run_tests, wait_for
+from harness import LONG_TIMEOUTS, Cluster, Node, free_port, run_tests, wait_for
 from history_harness import Archive
 from history_stores import Directory
 from web_socket import HANDSHAKE
@@ -269,6 +269,7 @@ def test_waiting_in_a_recovery():
 
 def test_snapshot_install_and_load():
     with cluster_with_all_features(1) as cluster:
+        cluster.nodes[0].args[:0] = LONG_TIMEOUTS
         leader = cluster.start().nodes[0]
         leader.execute("CREATE TABLE t AS SELECT randomblob(1000000) AS v")
         cluster.outgrow_log()
@@ -282,7 +283,9 @@ def test_snapshot_install_and_load():
 
             with contextlib.closing(http.client.HTTPConnection(leader.host, leader.http, timeout=90)) as connection:
                 connection.request("GET", "/db/backup")
-                image = connection.getresponse().read()
+                response = connection.getresponse()
+                image = response.read()
+                assert response.status == 200, image
             leader.execute("DELETE FROM t")
             with Visitors(leader):
                 status, text = joiner.request(
