@@ -44,7 +44,9 @@ class Clients:
     def watch(self, seconds: float) -> None:
         """Lets them work for that long, and at least until each could make another transfer."""
         enough = len(self.transfers) + 2 * CLIENTS
-        while not self.stop.wait(seconds) and len(self.transfers) < enough:
+        deadline = time.monotonic() + seconds
+        # Short waits: Python runs signal handlers in this thread, but a signal does not always wake it.
+        while not self.stop.wait(0.1) and (time.monotonic() < deadline or len(self.transfers) < enough):
             pass
         print(f"  {len(self.transfers):,} transfers so far")
 

@@ -52,9 +52,20 @@ def test_the_demo_survives_its_failover():
 def test_an_interrupted_demo_cleans_up():
     with demo("3600") as process:
         console = next(line for line in process.stdout if "/console/" in line).split()[-1]
-        assert b"<html" in urllib.request.urlopen(console).read()
+        assert b"<html" in urllib.request.urlopen(console, timeout=60).read()
         process.send_signal(signal.SIGINT)
-        assert process.wait() == 1
+        assert process.wait(60) == 1
+
+
+def test_the_demo_stops_after_a_signal_that_does_not_wake_its_main_thread():
+    with demo("3600") as process:
+        url = next(line for line in process.stdout if "rqlite://" in line).split()[-1]
+        next(line for line in process.stdout if "clients move money" in line)
+        with contextlib.closing(rqlitepp.connect(url)) as db:
+            wait_for(lambda: db.execute("SELECT count(*) FROM transfers").fetchone()[0] >= 50, "transfers")
+        threads = {int(name) for name in os.listdir(f"/proc/{process.pid}/task")}
+        os.kill(min(threads - {process.pid}), signal.SIGINT)  # Linux prefers the thread with that ID
+        assert process.wait(60) == 1
 
 
 def test_the_audit_of_the_demo_finds_a_lost_or_repeated_transfer():
