@@ -1,4 +1,4 @@
-"""A cluster as docs/setup.md creates it, and the connection settings of docs/application.md."""
+"""A cluster as docs/operate/setup.md creates it, and the connection settings of docs/develop/application.md."""
 
 import ast
 import json
@@ -12,7 +12,7 @@ from urllib.parse import parse_qsl, urlencode
 from security import Login
 from servers import TOP, Cluster, Node, free_port, wait_for
 
-PAGE = Path(TOP, "docs/application.md")
+PAGE = Path(TOP, "docs/develop/application.md")
 NAME = "shop"  # of the application's database and of its user
 
 

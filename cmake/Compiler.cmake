@@ -1,4 +1,4 @@
-# The options of GCC and clang: warnings, and how much each kind of code is optimized (docs/building.md).
+# The options of GCC and clang: warnings, and how much each kind of code is optimized (docs/design/building.md).
 include(CheckLinkerFlag)
 set(RQ_WARNINGS -Wformat-security -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wnon-virtual-dtor
     -Woverloaded-virtual -Wno-missing-field-initializers)

@@ -1,4 +1,4 @@
-# Profile-guided and link-time optimization, for `./dev package --optimized` (docs/building.md#packages). Both phases use
+# Profile-guided and link-time optimization, for `./dev package --optimized` (docs/design/building.md#packages). Both phases use
 # one build directory, because a profile is stored beside its object file.
 set(RQ_PROFILE "" CACHE STRING "generate: build with instrumentation; use: optimize with what that has recorded")
 

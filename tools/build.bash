@@ -1,4 +1,4 @@
-# How ./dev builds and packages. Sourced by ./dev after system.bash. docs/building.md has the reasons and the times.
+# How ./dev builds and packages. Sourced by ./dev after system.bash. docs/design/building.md has the reasons and the times.
 
 # One compiler for each core, and for each 1.5 GiB of memory.
 build_jobs() {

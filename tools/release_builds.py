@@ -26,7 +26,7 @@ class Release:
 
 def releases() -> list[Release]:
     """Oldest first. The table in the manual is the only list."""
-    rows = re.findall(r"^\| Release (\d+) \| (\w+) \| (\d+) \|", (TOP / "docs/upgrading.md").read_text(), re.M)
+    rows = re.findall(r"^\| Release (\d+) \| (\w+) \| (\d+) \|", (TOP / "docs/operate/upgrading.md").read_text(), re.M)
     found = [Release(int(number), commit, int(version)) for number, commit, version in rows]
     assert found and [release.number for release in found] == list(range(1, len(found) + 1)), found
     return found

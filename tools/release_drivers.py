@@ -31,7 +31,7 @@ PROGRAMS = {
         "tests/drivers/java/PoolTest.java",
     ],
     "java_test.py": ["tests/drivers/java/EnvironmentTest.java"],
-    "typescript_test.py": ["tests/drivers/typescript/*", "docs/typescript.md"],
+    "typescript_test.py": ["tests/drivers/typescript/*", "docs/**/typescript.md"],
     "python": ["tests/drivers/python_adapter.py"],
     "python_asyncio": ["tests/drivers/python_adapter.py"],
     "go": ["tests/drivers/go/*"],

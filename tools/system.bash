@@ -38,7 +38,7 @@ first_offered() {
 
 cannot_install() {
   die "nothing was installed, because this system ($(os_release PRETTY_NAME)) does not offer:$(printf '\n  %s' "$@")
-Debian 12 and 13 are supported. Elsewhere, install the equivalents and see docs/building.md."
+Debian 12 and 13 are supported. Elsewhere, install the equivalents and see docs/design/building.md."
 }
 
 # The mirror of Debian's main archive that apt uses.

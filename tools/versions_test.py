@@ -22,7 +22,7 @@ PLACES = {
     "clients/python/rqlitepp/__init__.py": r'__version__ = "(\d+)\.0\.0"',
     # The package can be installed as @libsql/client, so npm must accept it where 0.18 of that one is required.
     "clients/typescript/package.json": r'"version": "0\.18\.(\d+)"',
-    "docs/java.md": r"rqlitepp-(?:jdbc|hibernate):(\d+)\.0\.0",
+    "docs/develop/java.md": r"rqlitepp-(?:jdbc|hibernate):(\d+)\.0\.0",
     "tests/clients/driver-java/pom.xml": JAR,
     "tests/clients/driver-spring/pom.xml": JAR,
 }

@@ -21,5 +21,5 @@
 // transaction is replayed on another node, or fails with an error for which [IsRetryable] is true. After an [Error]
 // with the name [OutcomeUnknown], check the data before you repeat the write.
 //
-// The manual is docs/go.md in the repository.
+// The manual is docs/develop/go.md in the repository.
 package rqlitepp

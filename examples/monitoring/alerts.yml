@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/monitoring.md explains each alert, and docs/metrics.md the metrics.
+# Alert rules for Prometheus. docs/operate/monitoring.md explains each alert, and docs/reference/metrics.md the metrics.
 groups:
   - name: rqlite
     rules:

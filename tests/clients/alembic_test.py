@@ -18,7 +18,7 @@ with create_engine(context.config.get_main_option("sqlalchemy.url")).connect() a
     with context.begin_transaction():
         context.run_migrations()
 """
-# As in docs/libsql.md.
+# As in docs/develop/libsql.md.
 SAFE_ENV = """
 from alembic import context
 from sqlalchemy import create_engine

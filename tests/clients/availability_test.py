@@ -3,9 +3,9 @@
 usage: availability_test.py STACK COMMAND...
 
 The cluster comes from `rqlited init`, and has the default time limits. COMMAND starts the application, which finds the
-setting of STACK's row of docs/application.md in DATABASE_URL. It prints "ready", and then gets one line "TAG ACCOUNT"
-for each request. It serves them concurrently, prints "ok TAG ID CREATED_AT" or "failed TAG MESSAGE" for each, and exits
-at the end of its input. Other output is passed on.
+setting of STACK's row of docs/develop/application.md in DATABASE_URL. It prints "ready", and then gets one line
+"TAG ACCOUNT" for each request. It serves them concurrently, prints "ok TAG ID CREATED_AT" or "failed TAG MESSAGE" for
+each, and exits at the end of its input. Other output is passed on.
 
 A request is one transaction on the tables of SCHEMA. It reads the account's balance, with a lock if the mode needs one,
 and stores that value plus one. It inserts a deposit with the tag, and reads back the deposit's ID and time.

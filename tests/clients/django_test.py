@@ -11,7 +11,7 @@ from django.db import connection, transaction
 from flows import TEXT, main, raises
 from libsql_client.dbapi2.types import Connection, Cursor
 
-# As in docs/libsql.md. Without these, the driver drops rows and skips COMMIT, whatever the server.
+# As in docs/develop/libsql.md. Without these, the driver drops rows and skips COMMIT, whatever the server.
 Cursor.fetchmany = lambda self, size=None: list(itertools.islice(self, size or self.arraysize))
 track = Connection._update_in_transaction
 Connection._update_in_transaction = lambda self, statement: (

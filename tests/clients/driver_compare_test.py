@@ -13,7 +13,7 @@ from flows import main, own_cluster
 from stacks_java import java_command
 
 LANGUAGE = sys.argv[1]
-# From what a file shows to what we show. docs/go.md and docs/java.md have the reasons.
+# From what a file shows to what we show. docs/develop/go.md and docs/develop/java.md have the reasons.
 DIFFERENCES = {
     "drop column: <nil> 0": "drop column: violates foreign key constraint 2",
     "refused GenericJDBCException": "refused ConstraintViolationException",

@@ -21,7 +21,7 @@ from rqlitepp._time_zones import offset_template
 
 LABELS = "schema migrations transactions lookup aggregation aggregation_regress db_functions expressions".split()
 # Each passes on a file. They use a backreference, look for the word "extract" in the SQL, or expect an added column to
-# lose its default (docs/large-tables.md).
+# lose its default (docs/develop/schema-changes.md).
 EXPECTED_FAILURES = {"lookup.tests.LookupTests.test_regex_backreferencing"} | {
     f"db_functions.datetime.test_extract_trunc.{case}.test_extract_year_{lookup}_lookup"
     for case in ("DateFunctionTests", "DateFunctionWithTimeZoneTests")
@@ -117,7 +117,7 @@ def a_new_project_migrates_and_tests():
 
         python("-m", "django", "startproject", "site1", ".")
         with Path(folder, "site1", "settings.py").open("a") as settings:
-            settings.write(driver_example("Django", "python.md").replace("localhost:4001", FOLLOWER))
+            settings.write(driver_example("Django", "develop/python.md").replace("localhost:4001", FOLLOWER))
         Path(folder, "site1", "tests.py").write_text(PROJECT_TESTS)
         python("manage.py", "migrate")
         python("manage.py", "createsuperuser", "--noinput", "--username=real", "--email=real@example.com")

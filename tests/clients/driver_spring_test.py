@@ -1,4 +1,4 @@
-"""Two Spring Boot processes, configured as docs/java.md says, migrate together and work through a failover.
+"""Two Spring Boot processes, configured as docs/develop/java.md says, migrate together and work through a failover.
 
 The other flows test our dialect for Hibernate.
 """
@@ -38,7 +38,7 @@ class Worker:
 
 def workers_survive_a_killed_leader() -> None:
     with application() as shop, contextlib.ExitStack() as cleanup:
-        properties = shop.adapt(driver_example("Spring Boot", "java.md"))
+        properties = shop.adapt(driver_example("Spring Boot", "develop/java.md"))
         Path("application.properties").write_text(properties)
         stop = Path(shop.cluster.base, "stop")
         workers = [Worker(name, stop) for name in "ab"]

@@ -35,7 +35,7 @@ python_files=test_*.py
 requirement_cls=features:Features
 profile_file=profiles.txt
 """,
-    # What SQLite has beyond the suite's minimum, and what needs ATTACH or temporary tables (docs/python.md).
+    # What SQLite has beyond the suite's minimum, and what needs ATTACH or temporary tables (docs/develop/python.md).
     "features.py": """
 from sqlalchemy.testing import exclusions
 from sqlalchemy.testing.requirements import SuiteRequirements
@@ -81,7 +81,7 @@ def on_a_file():
 
 
 def is_expected(name, failure):
-    """docs/python.md has the reasons."""
+    """docs/develop/python.md has the reasons."""
     levels = ("test_dialect_user_setting_is_restored", "test_non_default_isolation_level")
     return "unknown database test_schema" in failure or name.endswith(levels)
 
@@ -105,7 +105,7 @@ def compliance_suite_with_asyncio():
 
 
 def example_of_the_manual():
-    code = driver_example("SQLAlchemy", "python.md").replace("localhost:4001", SINGLE)
+    code = driver_example("SQLAlchemy", "develop/python.md").replace("localhost:4001", SINGLE)
     printed = subprocess.check_output([sys.executable, "-c", code], text=True)
     assert f"# prints {printed}" in code, printed
 

@@ -53,7 +53,7 @@ def block(page, language):
 
 def run(node, commands):
     folder = os.path.dirname(node.dir)
-    Path(folder, "return.sql").write_text(block("postgresql-return.md", "sql"))
+    Path(folder, "return.sql").write_text(block("migrate/back-to-postgresql.md", "sql"))
     return subprocess.run(["sh", "-c", commands], cwd=folder, env=postgresql(), capture_output=True, text=True)
 
 
@@ -66,14 +66,14 @@ def move(node, stack):
     script += f"CREATE TABLE floats AS SELECT unnest('{{{floats}}}'::float8[]);"
     psql("postgres", "SET client_min_messages = error; DROP DATABASE IF EXISTS mydb; CREATE DATABASE mydb")
     psql("mydb", script.replace(".123456", ".123") if re.search("jdbc|prisma", stack) else script)
-    done = run(node, block("postgresql.md", "sh").replace(STACKS[0], stack))
+    done = run(node, block("migrate/postgresql.md", "sh").replace(STACKS[0], stack))
     assert done.returncode == 0, done.stderr
     node.execute(*WRITES)
 
 
 def move_back(node, zone="UTC"):
     psql("postgres", "SET client_min_messages = error; DROP DATABASE IF EXISTS returned")
-    return run(node, block("postgresql-return.md", "sh").replace("UTC", zone))
+    return run(node, block("migrate/back-to-postgresql.md", "sh").replace("UTC", zone))
 
 
 def contents(database):

@@ -1,4 +1,4 @@
-"""The cluster and the connection settings of an application that follows docs/setup.md and docs/application.md."""
+"""An application's cluster and connection settings, as in docs/operate/setup.md and docs/develop/application.md."""
 
 import contextlib
 import re
@@ -37,9 +37,9 @@ class Application:
 
     def setting(self, stack):
         """The first code in that row of the table "Connect", for this cluster."""
-        page = (TOP / "docs/application.md").read_text(encoding="utf-8")
+        page = (TOP / "docs/develop/application.md").read_text(encoding="utf-8")
         row = re.search(rf"^\| \[{re.escape(stack)}][^|]*\|[^`\n]*`([^`]*)`", page, re.M)
-        assert row, f"docs/application.md has no setting for {stack}"
+        assert row, f"docs/develop/application.md has no setting for {stack}"
         return self.adapt(row[1])
 
     def add_database(self, name):

@@ -140,7 +140,7 @@ CLIENTS = {
     "rqlite-js": Npm("rqlite-js", "rqlite-js", "@babel/runtime"),  # it needs that and doesn't say so
     "gorqlite": Go("gorqlite", "github.com/rqlite/gorqlite"),
     "rqlite-rs": Cargo("rqlite-rs", "rqlite-rs"),
-    # The protocol of libSQL (docs/libsql.md).
+    # The protocol of libSQL (docs/develop/libsql.md).
     "@libsql/client": Npm("libsql-js", "@libsql/client", "drizzle-orm"),
     "kysely": Npm("libsql-kysely", "kysely", "@libsql/kysely-libsql"),
     # The dialect depends on sqlite3 without using it; the install script would compile SQLite.

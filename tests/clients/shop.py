@@ -277,7 +277,7 @@ def main():
     parser.add_argument("--seconds", type=int, default=8, help="of each run (default: 8)")
     parser.add_argument("--runs", type=int, default=3, help="of each mix on each system (default: 3)")
     parser.add_argument("--mixes", nargs="+", choices=MIXES, default=list(MIXES), help="(default: all)")
-    parser.add_argument("--mode", help="our transaction_mode (default: that of docs/application.md)")
+    parser.add_argument("--mode", help="our transaction_mode (default: that of docs/develop/application.md)")
     parser.add_argument("--pause-commit", action="store_true", help="also pause before COMMIT")
     parser.add_argument("--check", action="store_true", help="exit with status 1 if a goal is missed")
     parser.add_argument("--dir", default="/var/tmp", help="where the data goes (default: /var/tmp)")

@@ -28,7 +28,7 @@ class GoDriver:
     def install(self, folder: str) -> tuple[list[str], str]:
         versions = create_module("driver-go", folder, {"GORM": "gorm.io/gorm", "goose": "github.com/pressly/goose/v3"})
         os.makedirs(os.path.join(folder, "example"), exist_ok=True)
-        Path(folder, "example/main.go").write_text(driver_example("Connect", "go.md"))
+        Path(folder, "example/main.go").write_text(driver_example("Connect", "develop/go.md"))
         for name, package in (("flows", "."), ("manual", "./example")):
             build(["go", "build", "-buildvcs=false", "-o", name, package], folder)
         return [sys.executable, os.path.join(HERE, "driver_compare_test.py"), "go"], versions
@@ -47,7 +47,7 @@ class GoWorkers:
         }
         versions = create_module("driver-go-workers", folder, frameworks)
         for name, heading in (("order.go", "Transactions and errors"), ("pool.go", "Pools and goroutines")):
-            Path(folder, name).write_text("package main\n\n" + driver_example(heading, "go.md"))
+            Path(folder, name).write_text("package main\n\n" + driver_example(heading, "develop/go.md"))
         build(["env", "CGO_ENABLED=0", "go", "build", "-buildvcs=false", "-o", "workers", "."], folder)
         return [sys.executable, os.path.join(HERE, "driver_go_workers_test.py")], versions
 
@@ -59,7 +59,7 @@ class Gorm:
         self.arguments = arguments
 
     def install(self, folder: str) -> tuple[list[str], str]:
-        Path(folder, "open.go").write_text("package main\n\n" + driver_example("GORM", "go.md"))
+        Path(folder, "open.go").write_text("package main\n\n" + driver_example("GORM", "develop/go.md"))
         versions = create_module("driver-gorm", folder, {"GORM": "gorm.io/gorm"})
         build(["env", "CGO_ENABLED=0", "go", "build", "-buildvcs=false", "-o", "shop", "."], folder)
         return ["./shop", *self.arguments], versions

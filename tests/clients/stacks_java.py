@@ -33,7 +33,7 @@ class Maven:
         maven = [*environment, tool("mvn"), "-q", repository]
         shutil.copytree(Path(HERE, self.source), folder, dirs_exist_ok=True)
         for name, heading in self.examples.items():
-            Path(folder, name + ".java").write_text(driver_example(heading, "java.md"))
+            Path(folder, name + ".java").write_text(driver_example(heading, "develop/java.md"))
         build([str(TOP / "clients/java/build"), "driver.jar"], folder)
         install = [*maven, "-B", "org.apache.maven.plugins:maven-install-plugin:3.1.3:install-file"]
         if "rqlitepp-hibernate" in Path(folder, "pom.xml").read_text():
@@ -65,7 +65,7 @@ class SpringShop:
 
     def install(self, folder: str) -> tuple[list[str], str]:
         _, versions = SPRING.install(folder)
-        manual = "".join(driver_example(heading, "java.md") for heading in ("Spring Boot", "Quartz"))
+        manual = "".join(driver_example(heading, "develop/java.md") for heading in ("Spring Boot", "Quartz"))
         properties = SHOP_PROPERTIES + re.sub(r"rqlites://.*", "${DATABASE_URL}", manual)
         Path(folder, "application.properties").write_text(properties)
         (jar,) = (name for name in Path(folder, "path").read_text().split(":") if "/quartz-scheduler/" in name)

@@ -24,7 +24,7 @@ class Stack:
         shutil.copytree(Path(HERE, "driver-typescript"), folder, dirs_exist_ok=True)
         if self.module == "prisma":
             call("prisma generate", ["node_modules/.bin/prisma", "generate", "--schema", self.schema], folder)
-        Path(folder, "example.mts").write_text(driver_example(self.heading, "typescript.md"))
+        Path(folder, "example.mts").write_text(driver_example(self.heading, "develop/typescript.md"))
         tsc = [node, str(TOP / "build/console-tools/node_modules/typescript/lib/tsc.js")]
         options = ["--strict", "--skipLibCheck", "--module", "nodenext", "--types", "node"]
         build(["sh", "-c", '"$@" >&2', "tsc", *tsc, *options, "example.mts"], folder)

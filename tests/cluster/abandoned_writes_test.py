@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""After the client of a long write has left, no linearizable read denies that write (docs/read-consistency.md)."""
+"""After the client of a long write has left, no linearizable read denies that write.
+
+See docs/develop/read-consistency.md.
+"""
 
 import contextlib
 import http.client

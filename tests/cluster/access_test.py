@@ -1,4 +1,4 @@
-"""The users that a cluster keeps (docs/users.md), on a cluster from `rqlited init`."""
+"""The users that a cluster keeps (docs/operate/users.md), on a cluster from `rqlited init`."""
 
 import base64
 import contextlib

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """A consumer that follows the manual equals the database.
 
-The programs of docs/cdc.md and docs/changes.md are extracted from the pages and run against a cluster. After each
-random step (writes, DDL, a load, a restore into a new cluster, a failover, a receiver that misbehaves in a new way)
-their copies are compared with the database file, as plain SQLite reads it.
+The programs of docs/develop/cdc.md and docs/develop/changes.md are extracted from the pages and run against a
+cluster. After each random step (writes, DDL, a load, a restore into a new cluster, a failover, a receiver that
+misbehaves in a new way) their copies are compared with the database file, as plain SQLite reads it.
 
 Longer searches: RQ_SEED=7 RQ_STEPS=1000. RQ_FAULTS=drop,restore limits the run to some of FAULTS.
 """
@@ -32,7 +32,7 @@ DDL = ("drop", "swap", "rename", "add_column", "change_column")
 RECEIVER = ("flaky", "size_limit", "retry_after", "redirect", "cut_body")
 OTHERS = ("virtual", "failover", "load", "restore", "outage")
 FAULTS = os.environ.get("RQ_FAULTS", ",".join(DDL + RECEIVER + OTHERS)).split(",")
-# Tables that DDL is aimed at. The cache of docs/changes.md follows these.
+# Tables that DDL is aimed at. The cache of docs/develop/changes.md follows these.
 NAMES = ["d0", "d1", "d2"]
 
 
@@ -51,7 +51,7 @@ def run_in_thread(source):
 
 
 class Webhook:
-    """The consumer of docs/cdc.md, behind a proxy that misbehaves in the way that `mode` names."""
+    """The consumer of docs/develop/cdc.md, behind a proxy that misbehaves in the way that `mode` names."""
 
     def __init__(self, seed):
         self.random, self.lock = random.Random(seed), threading.Lock()
@@ -59,10 +59,11 @@ class Webhook:
         self.quiet_until = {}  # by node, after Retry-After
         self.requests, self.accepted_parts, self.histories, self.resets = 0, 0, set(), 0
         self.inner_port, port = free_port(), free_port()
-        self.variables = run_in_thread(program("docs/cdc.md", "class Copy").replace("8000", str(self.inner_port)))
-        wait_for(lambda: "Copy" in self.variables, "the consumer of docs/cdc.md")
+        source = program("docs/develop/cdc.md", "class Copy")
+        self.variables = run_in_thread(source.replace("8000", str(self.inner_port)))
+        wait_for(lambda: "Copy" in self.variables, "the consumer of docs/develop/cdc.md")
         self.variables["Copy"].log_message = lambda *_: None
-        wait_for(lambda: self.forward(b'{"payload":[]}'), "the consumer of docs/cdc.md to listen")
+        wait_for(lambda: self.forward(b'{"payload":[]}'), "the consumer of docs/develop/cdc.md to listen")
         self.url = f"http://127.0.0.1:{port}/hooks/old"
         handler = type("Handler", (http.server.BaseHTTPRequestHandler,), {"do_POST": lambda h: self.serve(h)})
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", port), handler)
@@ -117,16 +118,16 @@ class Webhook:
 
 
 class Cache:
-    """The consumer of docs/changes.md. It reconnects to a random node, and only while `online` is set."""
+    """The consumer of docs/develop/changes.md. It reconnects to a random node, and only while `online` is set."""
 
     def __init__(self, nodes, seed):
         self.nodes, self.random = nodes, random.Random(seed)
         self.online, self.closed = threading.Event(), False
         self.online.set()
         self.names = [*NAMES, "mark"]
-        source = program("docs/changes.md", "last_id").replace("localhost:4001", nodes[0].http_addr)
+        source = program("docs/develop/changes.md", "last_id").replace("localhost:4001", nodes[0].http_addr)
         self.variables = run_in_thread(source.replace('["users"]', repr(self.names)))
-        wait_for(lambda: "read" in self.variables, "the consumer of docs/changes.md")
+        wait_for(lambda: "read" in self.variables, "the consumer of docs/develop/changes.md")
         self.variables["time"] = types.SimpleNamespace(sleep=self.before_reconnect)
 
     def before_reconnect(self, _seconds):

@@ -117,7 +117,7 @@ def test_series_are_labelled_and_those_of_main_stay_as_they_are():
 
         wait_for(lambda: metrics(node).get("rqlite_database_live_voters", database="shop") == 1, "the live voters")
         served = {name for name in metrics(node).types if name.startswith("rqlite_database")}
-        manual = (TOP / "docs/metrics.md").read_text(encoding="utf-8")
+        manual = (TOP / "docs/reference/metrics.md").read_text(encoding="utf-8")
         assert served == set(re.findall(r"^\| `(rqlite_database\w+)`", manual, re.MULTILINE))
         assert served > set(re.findall(r"rqlite_database\w+", (TOP / "examples/monitoring/alerts.yml").read_text()))
 

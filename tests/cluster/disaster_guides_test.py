@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The procedures of backup.md, recovery.md and monitoring.md on a cluster from `rqlited init`."""
+"""The procedures of the pages backup, recovery and monitoring in docs/operate, on a cluster from `rqlited init`."""
 
 import json
 import re
@@ -18,16 +18,16 @@ def test_backups_dumps_and_a_drill():
         node = cluster.start().nodes[0]
         write(node, "kept")
         earlier = add_user(node, "earlier")
-        follow(cluster, "backup.md", "Take a backup")
-        assert "main" in follow(cluster, "backup.md", "Back up all databases")
+        follow(cluster, "operate/backup.md", "Take a backup")
+        assert "main" in follow(cluster, "operate/backup.md", "Back up all databases")
         assert b"earlier" not in Path(cluster.base, "backup.sqlite").read_bytes()
         write(node, "lost")
         change(node, "DELETE", "/access/users/earlier")
         later = add_user(node, "later")
-        follow(cluster, "backup.md", "Restore a backup")
+        follow(cluster, "operate/backup.md", "Restore a backup")
         assert (values(cluster), admitted(earlier, later)) == (["kept"], [False, True])
         cluster.shell("-e", ".dump dump.sql", "-e", "DROP TABLE t")
-        follow(cluster, "backup.md", "Restore a large dump")
+        follow(cluster, "operate/backup.md", "Restore a large dump")
 
         enable_backups(cluster)
         cluster.install()
@@ -47,14 +47,14 @@ def test_quorum_loss_is_reported_until_the_machines_are_replaced():
         for lost in others:
             lost.wipe()
         node.kill()
-        shown = follow(cluster, "recovery.md", "Recover from quorum loss")
+        shown = follow(cluster, "operate/recovery.md", "Recover from quorum loss")
         assert before <= seconds_of(re.search(r"users .* last changed at (\S+);", shown)[1]) <= time.time(), shown
         assert "1 of the 3" in wait_finding(node.start().wait_ready(60), "few_voters", severity="warning")["cause"]
         assert (values(cluster), admitted(analyst)) == (["order"], [True])
-        follow(cluster, "monitoring.md", "Monitor without Prometheus", status=1)
+        follow(cluster, "operate/monitoring.md", "Monitor without Prometheus", status=1)
         wait_healthy(cluster.start().nodes)
-        follow(cluster, "monitoring.md", "Monitor without Prometheus")
-        assert "n3" in follow(cluster, "monitoring.md", "Check the cluster")
+        follow(cluster, "operate/monitoring.md", "Monitor without Prometheus")
+        assert "n3" in follow(cluster, "operate/monitoring.md", "Check the cluster")
         assert "rqlite_raft_has_leader 1" in node.login("prometheus").request("GET", "/metrics")[1]
 
 
@@ -67,7 +67,7 @@ def test_one_database_is_recovered():
         cluster.leader()
         wait_finding(node, "no_quorum", database="shop")
         wait_for(lambda: not node.json("GET", "/databases/shop").get("leader"), "the leader to step down")
-        follow(cluster, "recovery.md", "Recover one database")
+        follow(cluster, "operate/recovery.md", "Recover one database")
         assert values(cluster, "shop") == ["item"]
 
 
@@ -83,12 +83,13 @@ def test_a_full_check_finds_divergence_which_is_then_resolved():
         cluster.start().settle()
 
         def proof():
-            return json.loads(follow(cluster, "monitoring.md", "Consistency checks"))
+            return json.loads(follow(cluster, "operate/monitoring.md", "Consistency checks"))
 
-        wait_for(lambda: follow(cluster, "monitoring.md", "Run a full check") and "alarm" in proof(), "an alarm", 60, 2)
-        follow(cluster, "recovery.md", "Resolve replica divergence")
+        check = ("operate/monitoring.md", "Run a full check")
+        wait_for(lambda: follow(cluster, *check) and "alarm" in proof(), "an alarm", 60, 2)
+        follow(cluster, "operate/recovery.md", "Resolve replica divergence")
         assert b"original" in Path(cluster.base, "n1.sqlite").read_bytes()
-        follow(cluster, "recovery.md", "Resolve replica divergence", 1)
+        follow(cluster, "operate/recovery.md", "Resolve replica divergence", 1)
         damaged.wait_log("resynchronized: the database was replaced")
         wait_for(lambda: "alarm" not in proof(), "the end of the alarm", 60, 0.5)
         assert damaged.wait_ready().rows("SELECT v FROM t", level="none") == [["original"]]

@@ -22,17 +22,17 @@ def follow(cluster: SecureCluster, page: str, heading: str, number: int = 0, sta
     places = {"/tmp/": "./", "db1:4001": node.http_addr, "db1:4002": node.raft_addr, "DIR": node.dir}
     for shown, actual in {**places, "sudo -u rqlite ": ""}.items():
         script = script.replace(shown, actual)
-    prelude = f"PATH={Path(BINARY).resolve().parent}:$PATH\n" + block("monitoring.md", "Send an HTTP request")
+    prelude = f"PATH={Path(BINARY).resolve().parent}:$PATH\n" + block("operate/monitoring.md", "Send an HTTP request")
     return cluster.run("bash", "-ec", prelude + script, status=status)
 
 
 def enable_backups(cluster: SecureCluster) -> Path:
     """As in the guide, but to a directory, which is returned."""
     directory = Path(cluster.base, "bucket")
-    settings = json.loads(block("backup.md", "Automatic backups", language="json"))
+    settings = json.loads(block("operate/backup.md", "Automatic backups", language="json"))
     settings.update(type="file", interval="1s", sub={"dir": str(directory), "name": "db.gz"})
     Path(cluster.base, "backup.json").write_text(json.dumps(settings))
-    follow(cluster, "backup.md", "Automatic backups")
+    follow(cluster, "operate/backup.md", "Automatic backups")
     return directory
 
 

@@ -1,4 +1,4 @@
-"""After `.erase` (docs/reference/erasure.md), no byte of any node's files or of a new backup has a deleted value."""
+"""After `.erase` (docs/operate/erasure.md), no byte of any node's files or of a new backup has a deleted value."""
 
 import shutil
 import struct

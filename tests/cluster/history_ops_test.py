@@ -33,7 +33,7 @@ def refuse(_):
 def test_an_outage_of_the_store():
     with archiving_cluster(2, kind="s3") as (cluster, archive, _):
         leader, follower = cluster.leader(), cluster.followers()[0]
-        manual = (Path(__file__).parents[2] / "docs/metrics.md").read_text(encoding="utf-8")
+        manual = (Path(__file__).parents[2] / "docs/reference/metrics.md").read_text(encoding="utf-8")
         served = {name for name in metrics(leader).types if name.startswith("rqlite_history_")}
         assert served == set(re.findall(r"^\| `(rqlite_history_(?!verify)\w+)`", manual, re.MULTILINE))
         assert [line[:6] for line in history_lines(follower)] == ["[ ok ]"] * 2

@@ -16,7 +16,7 @@ from secure_cluster import SecureCluster
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "docs"))
 import docs_test
 
-GUIDE = "point-in-time-recovery.md"
+GUIDE = "operate/point-in-time-recovery.md"
 SHOP = """
 CREATE TABLE orders(id INTEGER PRIMARY KEY AUTOINCREMENT, note, size AS (length(note)));
 CREATE TABLE items(order_id INT REFERENCES orders ON DELETE CASCADE, price REAL, v F32_BLOB(1));

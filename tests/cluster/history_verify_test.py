@@ -41,7 +41,7 @@ def test_each_database_is_restored_and_reported():
         assert follower.json("GET", "/db/history")["verify"]["last_index"] >= verified["last_index"]
 
         page = metrics(leader)
-        manual = (Path(__file__).parents[2] / "docs/metrics.md").read_text(encoding="utf-8")
+        manual = (Path(__file__).parents[2] / "docs/reference/metrics.md").read_text(encoding="utf-8")
         served = {name for name in page.types if name.startswith("rqlite_history_")}
         assert served == set(re.findall(r"^\| `(rqlite_history_\w+)`", manual, re.MULTILINE))
         assert page.samples["rqlite_history_verify_last_success_time", ()] >= verified["last_success_unix"]

@@ -406,7 +406,7 @@ def test_metrics_of_a_cluster():
             ]
             assert chain[0] == chain[1] and chain[0][1] != 0, chain
         # the page and its description name the same families
-        docs = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/metrics.md")
+        docs = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/reference/metrics.md")
         with open(docs) as f:
             named = set(re.findall(r"^\| `([a-z_]+)`", f.read(), re.M))
         named = {x for x in named if not x.startswith("rqlite_history_")}  # history_ops_test.py compares those

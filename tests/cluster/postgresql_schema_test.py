@@ -164,7 +164,7 @@ def test_notes_are_grouped_and_ordered_by_danger():
 
 
 def test_the_report_ends_with_the_settings_of_the_manual():
-    manual = (TOP / "docs/application.md").read_text()
+    manual = (TOP / "docs/develop/application.md").read_text()
     for stack, option in (("Django", ', "compatibility": "postgresql"'), ("SQLAlchemy", "&compatibility=postgresql")):
         with opened(dump_of("shop"), "--for", stack) as (_, report):
             settings = report.splitlines()[-1].strip()
@@ -275,7 +275,7 @@ def test_generated_text_and_uniqueness_that_depend_on_case_are_reported():
 
 
 def test_money_is_exact_after_the_conversion_of_the_manual():
-    (conversion,) = re.findall(r"```sql\n(.*?)```", (TOP / "docs/postgresql.md").read_text(), re.S)
+    (conversion,) = re.findall(r"```sql\n(.*?)```", (TOP / "docs/migrate/postgresql.md").read_text(), re.S)
     with opened(dump_of("bank", "CREATE TABLE accounts AS SELECT 0.30 AS balance;" + conversion)) as (db, report):
         assert db.execute("SELECT balance - 10 - 20 FROM accounts").fetchall() == [(0,)]
         assert "balance" not in report

@@ -79,7 +79,7 @@ def pg_dump(database, *options):
 
 def run_manual(node):
     """Without --for: tests/clients/move_test.py judges the encodings of the stacks."""
-    (block,) = re.findall(r"```sh\n(.*?)```", (TOP / "docs/postgresql.md").read_text(), re.S)
+    (block,) = re.findall(r"```sh\n(.*?)```", (TOP / "docs/migrate/postgresql.md").read_text(), re.S)
     commands = textwrap.dedent(block).replace(" --for django --compatibility postgresql", "")
     folder = os.path.dirname(node.dir)
     return subprocess.run(["sh", "-c", commands], cwd=folder, env=postgresql(), capture_output=True, text=True)

@@ -61,12 +61,12 @@ def test_a_reinstalled_cluster_waits_and_one_command_restores_everything():
             assert follower.request("POST", "/rebuild?" + query)[0] == 400, query
         assert "was not rebuilt" in cluster.shell("-e", ".rebuild 2001-01-01T00:00:00Z", status=1)
 
-        assert "shop" in follow(cluster, "recovery.md", "Rebuild a lost cluster")
+        assert "shop" in follow(cluster, "operate/recovery.md", "Rebuild a lost cluster")
         assert admitted(analyst, *(one.login("app") for one in cluster.start().nodes)) == [True, False, False, False]
         assert (values(cluster), values(cluster, "shop")) == (["order"], ["item"])
         assert node.rows("PRAGMA foreign_keys") == [[1]]
-        follow(cluster, "recovery.md", "Rebuild a lost cluster", 1)
-        assert "not waiting" in follow(cluster, "recovery.md", "Start anew", status=1)
+        follow(cluster, "operate/recovery.md", "Rebuild a lost cluster", 1)
+        assert "not waiting" in follow(cluster, "operate/recovery.md", "Start anew", status=1)
         cluster.followers()[0].wipe()
         wait_healthy(cluster.start().nodes)
 
@@ -125,7 +125,7 @@ def test_starting_anew_is_durable_and_keeps_the_earlier_data():
         lose_all(cluster)
         node.stop()
         wait_finding(node.start(), "awaits_rebuild")
-        follow(cluster, "recovery.md", "Start anew")
+        follow(cluster, "operate/recovery.md", "Start anew")
         node.restart()
         assert node.rows("PRAGMA foreign_keys") == [[1]]
         write(node, "new")
@@ -183,7 +183,7 @@ def test_backups_restore_the_databases_and_the_newest_users():
         late = await_backup(node, write(node, "late"))
         assert late in lose_all(cluster)["cause"]
         assert "no backup" in cluster.shell("-e", ".rebuild --backup=missing.gz", status=1)
-        follow(cluster, "recovery.md", "Rebuild the cluster from a backup")
+        follow(cluster, "operate/recovery.md", "Rebuild the cluster from a backup")
         assert (values(cluster.start()), values(cluster, "shop")) == (["early", "late"], ["item"])
         await_backup(node, 1)
         wait_healthy([node])

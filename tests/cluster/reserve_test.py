@@ -168,7 +168,7 @@ def on_file_system(kind):
     with Mounts() as mounts, Cluster(1) as cluster:
         image = Path(mounts.base, "image")
         run("truncate", "--size=300M", image)
-        no_blocks_for_root = ["-m0"] if kind == "ext4" else []  # see docs/limits.md
+        no_blocks_for_root = ["-m0"] if kind == "ext4" else []  # see docs/reference/limits.md
         require(f"create {kind}", f"mkfs.{kind}", "-q", *no_blocks_for_root, image)
         cluster.nodes[0].dir = mounts.mount(image, kind, "-o", "loop") + "/data"
         yield cluster

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The procedures of setup.md, security.md, clustering.md, upgrading.md, production.md and two-machines.md."""
+"""The procedures of the pages setup, security, cluster, upgrading, production and two-machines in docs/operate."""
 
 import contextlib
 import json

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""What we add to SQLite's SQL (docs/sql.md), on real nodes: replicas, backups, extensions and earlier releases."""
+"""What we add to SQLite's SQL (docs/develop/sql.md), on real nodes: replicas, backups, extensions and earlier
+releases."""
 
 import contextlib
 import glob

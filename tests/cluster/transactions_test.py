@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Transactions that stay open over several requests (docs/transactions.md), as programs use them.
+"""Transactions that stay open over several requests (docs/develop/transactions.md), as programs use them.
 
 usage: transactions_test.py [--seed S] [--seconds N] [name...]
 """

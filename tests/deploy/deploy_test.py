@@ -518,9 +518,9 @@ class Installation(unittest.TestCase):
                 text = f.read()
             for words in ("MIT", "OpenSSL", "Boost", "zlib", "crate raft"):
                 self.assertIn(words, text)
-            with open(prefix + "/usr/share/doc/rqlite/docs/installation.md") as f:
+            with open(prefix + "/usr/share/doc/rqlite/docs/operate/install.md") as f:
                 for link in re.findall(r"\]\((\.\./[^)#]+)", f.read()):
-                    self.assertIn(os.path.normpath("usr/share/doc/rqlite/docs/" + link), found)
+                    self.assertIn(os.path.normpath("usr/share/doc/rqlite/docs/operate/" + link), found)
             self.check_example(prefix + "/usr")
 
     def check_example(self, usr):

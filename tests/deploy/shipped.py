@@ -109,7 +109,7 @@ class Site(contextlib.ExitStack):
 
 
 def test_the_manual_leads_to_a_secure_cluster_in_five_commands_and_replaces_a_machine():
-    five, replace = re.findall(r"```sh\n(.*?) *```", (TOP / "docs/setup.md").read_text(), re.S)[:2]
+    five, replace = re.findall(r"```sh\n(.*?) *```", (TOP / "docs/operate/setup.md").read_text(), re.S)[:2]
     assert len(five.splitlines()) == 5
     with Site() as site:
         for number in range(1, 5):
@@ -267,7 +267,7 @@ def test_the_containers_of_the_kubernetes_example_and_their_recovery_from_quorum
         for pod in pods[1:]:
             shutil.rmtree(pod.volume)
             pod.launch()
-        wait_for(lambda: "docs/recovery.md" in pods[0].log(), "advice in the survivor's log", 60, 0.2)
+        wait_for(lambda: "docs/operate/recovery.md" in pods[0].log(), "advice in the survivor's log", 60, 0.2)
         peers = [{"id": "rqlite-0", "address": "rqlite-0.rqlite-nodes:4002"}]
         pods[0].exec("tee", "/rqlite/file/data/raft/peers.json", input=json.dumps(peers))
         pods[0].kill(signal.SIGTERM)

@@ -29,7 +29,7 @@ from harness import Cluster  # noqa: E402
 
 
 # It needs a cluster from `rqlited init`, so tests/cluster/history_undo_test.py runs it.
-RECOVERY_GUIDE = os.path.join(TOP, "docs/point-in-time-recovery.md")
+RECOVERY_GUIDE = os.path.join(TOP, "docs/operate/point-in-time-recovery.md")
 
 # Language of a block, name of its file, and what runs it. Rust and C# need packages from the network: not here.
 PROGRAMS = {
@@ -51,8 +51,10 @@ def can_run(what, program):
 
 
 def pages():
-    reference = ("docs/reference/backups.md", "docs/reference/*transactions.md")
-    patterns = ("README.md", "docs/*.md", *reference, "examples/clients/README.md")
+    guides = ("docs/*.md", "docs/develop/*.md", "docs/migrate/*.md", "docs/operate/*.md")
+    names = ("backups", "configuration", "limits", "metrics", "*transactions")
+    reference = (os.path.join("docs/reference", name + ".md") for name in names)
+    patterns = ("README.md", *guides, *reference, "examples/clients/README.md")
     return [page for pattern in patterns for page in sorted(glob.glob(os.path.join(TOP, pattern)))]
 
 
@@ -277,7 +279,10 @@ def variable_table():
     return "\n".join(rows) + "\n"
 
 
-TABLES = {"flags": ("docs/configuration.md", flag_table), "variables": ("docs/reference/status.md", variable_table)}
+TABLES = {
+    "flags": ("docs/reference/configuration.md", flag_table),
+    "variables": ("docs/reference/status.md", variable_table),
+}
 
 
 def write_tables():

@@ -10,21 +10,27 @@ DOCS = TOP / "docs"
 
 # The terms that a search must find on each page.
 SEARCH_TERMS = {
-    "docs/api.md": ["CORS"],
-    "docs/backup.md": ["retention"],
-    "docs/cdc.md": ["change data capture", "webhook", "at-least-once"],
+    "docs/develop/http.md": ["CORS"],
+    "docs/operate/backup.md": ["retention"],
+    "docs/develop/cdc.md": ["change data capture", "webhook", "at-least-once"],
     "docs/reference/concurrent-transactions.md": ["BEGIN CONCURRENT", "optimistic", "conflict", "SQLITE_BUSY_SNAPSHOT"],
-    "docs/databases.md": ["multiple databases", "tenant", "quota", "placement", "sharding", "namespace"],
+    "docs/develop/databases.md": ["multiple databases", "tenant", "quota", "placement", "sharding", "namespace"],
     "docs/guarantees.md": ["consistency", "isolation", "atomic"],
-    "docs/load-balancing.md": ["load balancer", "health check"],
-    "docs/performance.md": ["latency", "throughput", "benchmark"],
-    "docs/point-in-time-recovery.md": ["point-in-time recovery", "PITR", "continuous archiving", "encrypt", "RPO"],
-    "docs/read-consistency.md": ["consistency"],
-    "docs/recovery.md": ["disaster recovery", "quorum", "corruption"],
+    "docs/operate/load-balancing.md": ["load balancer", "health check"],
+    "docs/operate/performance.md": ["latency", "throughput", "benchmark"],
+    "docs/operate/point-in-time-recovery.md": [
+        "point-in-time recovery",
+        "PITR",
+        "continuous archiving",
+        "encrypt",
+        "RPO",
+    ],
+    "docs/develop/read-consistency.md": ["consistency"],
+    "docs/operate/recovery.md": ["disaster recovery", "quorum", "corruption"],
     "docs/replication.md": ["quorum", "high availability"],
-    "docs/transactions.md": ["isolation", "atomic"],
-    "docs/troubleshooting.md": ["troubleshooting", "corruption"],
-    "docs/upgrading.md": ["rolling upgrade"],
+    "docs/develop/transactions.md": ["isolation", "atomic"],
+    "docs/operate/troubleshooting.md": ["troubleshooting", "corruption"],
+    "docs/operate/upgrading.md": ["rolling upgrade"],
 }
 
 
@@ -38,7 +44,8 @@ class IndexTest(unittest.TestCase):
     def test_the_index_lists_every_page(self):
         index = DOCS / "README.md"
         listed = set(re.findall(r"^\| \[[^\]]*\]\(([^)#]+)\)", index.read_text(encoding="utf-8"), re.M))
-        pages = {str(path.relative_to(DOCS)) for path in [*DOCS.glob("*.md"), *DOCS.glob("reference/*.md")]}
+        found = (path.relative_to(DOCS) for path in DOCS.rglob("*.md"))
+        pages = {str(page) for page in found if page.parts[0] not in ("design", "formats")}
         self.assertEqual(pages - listed - {index.name}, set(), "add these pages to docs/README.md")
 
     def test_each_search_term_is_on_its_page(self):
@@ -49,7 +56,7 @@ class IndexTest(unittest.TestCase):
 
     def test_the_monitoring_page_explains_every_alert(self):
         rules = (TOP / "examples/monitoring/alerts.yml").read_text(encoding="utf-8")
-        page = (TOP / "docs/monitoring.md").read_text(encoding="utf-8")
+        page = (TOP / "docs/operate/monitoring.md").read_text(encoding="utf-8")
         self.assertEqual(set(re.findall(r"`(Rqlite\w+)`", page)), set(re.findall(r"- alert: (\w+)", rules)))
         severities = re.findall(r"- alert: (\w+).*?labels: {severity: (\w+)}", rules, re.DOTALL)
         self.assertEqual(dict(severities), dict(re.findall(r"\| `(Rqlite\w+)` \| `(\w+)`", page)))

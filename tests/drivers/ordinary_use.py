@@ -1,4 +1,7 @@
-"""The scenarios with the URL of docs/application.md, on a cluster from `rqlited init`. scenarios_test.py runs them."""
+"""The scenarios with the URL of docs/develop/application.md, on a cluster from `rqlited init`.
+
+scenarios_test.py runs them.
+"""
 
 import contextlib
 import functools

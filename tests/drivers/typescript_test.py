@@ -135,7 +135,8 @@ def test_a_node_that_is_not_trusted_gets_no_password():
 
 
 def test_the_examples_of_the_manual():
-    examples = [driver_example(heading, "typescript.md") for heading in ("Connect", "Transactions", "Large results")]
+    headings = ("Connect", "Transactions", "Large results")
+    examples = [driver_example(heading, "develop/typescript.md") for heading in headings]
     (typescript_project() / "manual.mts").write_text("".join(examples))
     declarations = (typescript_project() / "node_modules/rqlitepp/dist/client.d.ts").read_text().replace("\n *", "\n")
     (typescript_project() / "tsdoc.mts").write_text(declarations.partition("```ts")[2].partition("```")[0])

@@ -82,7 +82,7 @@ def test_a_transaction_survives_the_leader():
 if __name__ == "__main__":
     with application() as shop:
         os.environ["DATABASE_PASSWORD"], example = shop.secret, {}
-        exec(shop.adapt(block("python.md", "Django", 1, "py")), example)
+        exec(shop.adapt(block("develop/python.md", "Django", 1, "py")), example)
         assert example["DATABASES"] == {"default": ast.literal_eval(shop.setting("Django"))}, "the pages differ"
         installed = ["django.contrib.auth", "django.contrib.contenttypes"]
         settings.configure(DATABASES=example["DATABASES"], INSTALLED_APPS=installed)

@@ -15,7 +15,7 @@ def run(project, *command):
 
 
 def run_main(project):
-    example = block("typescript.md", project.title(), language="ts").replace("DATABASE_URL!", "DATABASE_URL")
+    example = block("develop/typescript.md", project.title(), language="ts").replace("DATABASE_URL!", "DATABASE_URL")
     (INSTALLED / project / "example.mjs").write_text(example.replace('"@prisma/client"', '"./client.mjs"'))
     run(project, "node", "main.mjs")
 

@@ -32,7 +32,7 @@ class Unreachable:
 
 # For each limit, the first words of its row or sentence, and what reaches it: trials, or tests as DIRECTORY/SUITE:CASE.
 CLAIMS = {
-    "docs/limits.md": {
+    "docs/reference/limits.md": {
         "Request body": [clients.request_body],
         "Arriving or waiting bodies": [clients.arriving_bodies],
         "Request headers": [clients.request_headers, clients.slow_headers],
@@ -131,9 +131,9 @@ CLAIMS = {
         "Authenticated connections": [clients.client_connections],
         "Inactivity": [libsql.silent_web_sockets],
     },
-    "docs/idempotent-writes.md": {"A response above": [writes.stored_responses]},
-    "docs/sql.md": {"A vector is a BLOB": [writes.vector_dimensions]},
-    "docs/users.md": {"A user can have": [databases.tokens_of_a_user]},
+    "docs/develop/idempotent-writes.md": {"A response above": [writes.stored_responses]},
+    "docs/develop/sql.md": {"A vector is a BLOB": [writes.vector_dimensions]},
+    "docs/operate/users.md": {"A user can have": [databases.tokens_of_a_user]},
 }
 
 

@@ -1,4 +1,5 @@
-"""The intended differences from SQLite: the only cases that the oracle leaves out. docs/sessions.md has the same list.
+"""The intended differences from SQLite: the only cases that the oracle leaves out.
+docs/develop/sessions.md has the same list.
 
 Each has a test of a statement and its result on SQLite. A step that meets one is removed from its program.
 """
@@ -8,7 +9,7 @@ import re
 
 from program import ATOMIC
 
-MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/sessions.md")
+MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/develop/sessions.md")
 
 
 def contends(program, step, statement, result):
@@ -110,8 +111,8 @@ DIFFERENCES = {
     "transaction.": switches_foreign_keys,
     "A Hrana 2 client cannot detect that an error rolled back its transaction, so the session treats that as "
     "an abort.": hidden_rollback,
-    "In a [shell](shell.md) script, an error inside a transaction rolls it back and skips its remaining statements. A "
-    "script that contains only settings changes them for the whole cluster.": only_settings,
+    "In a [shell](../operate/shell.md) script, an error inside a transaction rolls it back and skips its remaining "
+    "statements. A script that contains only settings changes them for the whole cluster.": only_settings,
     "Requests with `tx=` have no session. Outside the transaction, they follow the rules "
     "of `/db/request`.": without_session,
 }
@@ -130,5 +131,5 @@ def in_manual():
 
 if __name__ == "__main__":
     for listed, intended in zip(in_manual(), DIFFERENCES, strict=True):
-        assert listed == intended, f"docs/sessions.md has\n  {listed}\nand differences.py has\n  {intended}"
+        assert listed == intended, f"docs/develop/sessions.md has\n  {listed}\nand differences.py has\n  {intended}"
     print(f"differences: {len(DIFFERENCES)} passed, 0 failed")

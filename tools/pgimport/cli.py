@@ -1,7 +1,8 @@
 """Copies a PostgreSQL dump into an SQLite file, and creates the file and the tables if they are missing.
 
 Each stored value is verified. If one cannot be converted, FILE stays unchanged and the exit code is 1. The output ends
-with what was not carried over or will behave differently. The manual (docs/postgresql.md) describes the conversions.
+with what was not carried over or will behave differently. The manual (docs/migrate/postgresql.md) describes the
+conversions.
 """
 
 import argparse

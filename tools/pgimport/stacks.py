@@ -52,7 +52,7 @@ class Stack:
     has_sequence_tables: bool = False
     has_type_modifiers: bool = True
     index_suffixes: tuple[str, ...] = ()  # of the unique constraints that its migrations remove with DROP INDEX
-    settings: str = ""  # those of docs/application.md, with compatibility=postgresql
+    settings: str = ""  # those of docs/develop/application.md, with compatibility=postgresql
 
 
 def to_milliseconds(text: str, to: Destination) -> datetime.datetime:

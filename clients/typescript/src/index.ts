@@ -1,4 +1,4 @@
-// A driver for rqlite++ that continues when a node fails. See docs/typescript.md.
+// A driver for rqlite++ that continues when a node fails. See docs/develop/typescript.md.
 
 export type * from "./api";
 export { createClient } from "./client";

@@ -1,4 +1,4 @@
-// The URL of docs/drivers.md. No error repeats a part that could belong to a password.
+// The URL of docs/develop/drivers.md. No error repeats a part that could belong to a password.
 
 import { readFileSync } from "node:fs";
 import { createSecureContext, type SecureContext } from "node:tls";

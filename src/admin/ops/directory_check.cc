@@ -24,7 +24,7 @@ bool check_state(Findings& findings, const std::string& node_dir, const std::str
   };
   if (!state) {
     add(Level::Bad, "its files cannot be used: " + state.error().text(),
-        is_main ? "replace the node (docs/clustering.md), or restore a backup if no other node has the data"
+        is_main ? "replace the node (docs/operate/cluster.md), or restore a backup if no other node has the data"
                 : "if its other nodes have a quorum, move " + dir +
                       " out of the data directory and start the node, which downloads a new copy; otherwise restore "
                       "a backup");

@@ -191,10 +191,10 @@ void Doctor::look_at_directory() {
   const Result<std::optional<store::NodeFile>> node = store::read_node_file(disk_, dir);
   if (!node)
     return tell(Level::Bad, node.error().text(),
-                "restore node.json from a copy of this directory, or replace the node (docs/setup.md)");
+                "restore node.json from a copy of this directory, or replace the node (docs/operate/setup.md)");
   if (!*node && disk_.exists(dir + "/raft.db").value_or(false))
     return tell(Level::Warning, dir + " contains data of rqlite v10 or older, which has not been imported yet",
-                "the node imports it in place at startup; read docs/migrating.md before you start it");
+                "the node imports it in place at startup; read docs/migrate/rqlite-and-sqlite.md before you start it");
   if (!*node) return tell(Level::Ok, dir + " contains no node data yet");
   if ((*node)->node_id != options_.node_id)
     tell(Level::Warning,

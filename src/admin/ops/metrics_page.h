@@ -1,5 +1,5 @@
-// GET /metrics (docs/metrics.md names every family). Asks what it shows; nothing is kept between two calls but when the
-// process began.
+// GET /metrics (docs/reference/metrics.md names every family). Asks what it shows; nothing is kept between two calls
+// but when the process began.
 //
 // The page of a database besides `main` labels every sample with its name, and has no facts of the process.
 //

@@ -1,6 +1,6 @@
-// Profiles: what GET /debug/pprof/... answers (docs/metrics.md). The names are those of Go's package where there is
-// something of the kind here: profile (processor time as collapsed stacks), heap (malloc's statistics), goroutine and
-// threadcreate (stacks of all threads), cmdline. The rest is 501 with a reason, unknown names 404.
+// Profiles: what GET /debug/pprof/... answers (docs/reference/metrics.md). The names are those of Go's package where
+// there is something of the kind here: profile (processor time as collapsed stacks), heap (malloc's statistics),
+// goroutine and threadcreate (stacks of all threads), cmdline. The rest is 501 with a reason, unknown names 404.
 //
 // Threads: handle() from any thread, doesn't block; `profile` answers after its seconds from the loop `profile`.
 // stop() ends a profile that runs: it answers with what it has. May be called twice.

@@ -1,5 +1,5 @@
-// ClusterDirectory: the files of a cluster's configuration (docs/setup.md), and one change to them. The files are the
-// only state, so people may edit them.
+// ClusterDirectory: the files of a cluster's configuration (docs/operate/setup.md), and one change to them. The files
+// are the only state, so people may edit them.
 //
 // One thread. Nothing is written before commit(), which is as atomic as setup/file_set.h says.
 #pragma once

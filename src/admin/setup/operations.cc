@@ -202,7 +202,7 @@ Result<Change> add_node(ClusterDirectory& directory, const NewNode& wanted) {
   RQ_TRY(const Node model, find_node(nodes, replaces ? wanted.replaced : nodes.front().name));
   if (replaces && !model.options.raft_non_voter && voters_of(nodes).size() < 3)
     return fail(Errc::BadRequest, "without " + model.name + " there is no quorum from which the new node could get " +
-                                      "the data; see docs/recovery.md");
+                                      "the data; see docs/operate/recovery.md");
   RQ_TRY(Names names, shared_names(directory, replaces ? Nodes{model} : nodes));
 
   Node added{model.name, wanted.host, model.options};

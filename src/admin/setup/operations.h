@@ -1,5 +1,5 @@
-// What `rqlited init` does to a cluster's directory (docs/setup.md). No network is used. Each operation prepares its
-// change, which the caller commits. Errors: Errc::BadRequest with the remedy, and those of reading files.
+// What `rqlited init` does to a cluster's directory (docs/operate/setup.md). No network is used. Each operation
+// prepares its change, which the caller commits. Errors: Errc::BadRequest with the remedy, and those of reading files.
 #pragma once
 
 #include <map>

@@ -1,4 +1,4 @@
-// .backup --all and .sync: commands that cover every database (docs/backup.md#back-up-all-databases).
+// .backup --all and .sync: commands that cover every database (docs/operate/backup.md#back-up-all-databases).
 #include <filesystem>
 
 #include "base/database_name.h"

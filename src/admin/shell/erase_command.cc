@@ -1,4 +1,4 @@
-// .erase: removes deleted data from the files of all nodes (docs/reference/erasure.md). Every step can be repeated.
+// .erase: removes deleted data from the files of all nodes (docs/operate/erasure.md). Every step can be repeated.
 #include <map>
 
 #include "base/json_writer.h"
@@ -130,7 +130,7 @@ void Session::run_erase(const std::string& argument) {
   if (!complete) return error("the erasure is incomplete; remove the cause, and run .erase again");
   print(
       "New backups lack the deleted data. Earlier backups have it until they are removed, and a history archive\n"
-      "usually for its period keep plus two days. See docs/reference/erasure.md for the exceptions.\n");
+      "usually for its period keep plus two days. See docs/operate/erasure.md for the exceptions.\n");
 }
 
 }  // namespace rq::shell

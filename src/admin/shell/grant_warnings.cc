@@ -1,4 +1,5 @@
-// Warns of table grants that permit less or more than they seem to (docs/users.md#let-an-analyst-read-some-tables).
+// Warns of table grants that permit less or more than they seem to
+// (docs/operate/users.md#let-an-analyst-read-some-tables).
 #include <algorithm>
 
 #include "base/database_name.h"

@@ -1,5 +1,5 @@
-// .restore of a dump that is too large for one request (docs/backup.md#restore-a-large-dump): the shell runs it on a
-// copy of the database, and loads the result as a database file. The leader refuses that load if the database has
+// .restore of a dump that is too large for one request (docs/operate/backup.md#restore-a-large-dump): the shell runs it
+// on a copy of the database, and loads the result as a database file. The leader refuses that load if the database has
 // changed since the copy was taken. Before feature version 17 only the shell can check that, before its upload.
 #include <utility>
 

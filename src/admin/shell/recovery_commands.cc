@@ -1,4 +1,4 @@
-// .history and .rewind (docs/point-in-time-recovery.md), and .rebuild (docs/recovery.md).
+// .history and .rewind (docs/operate/point-in-time-recovery.md), and .rebuild (docs/operate/recovery.md).
 #include <unistd.h>
 
 #include <algorithm>

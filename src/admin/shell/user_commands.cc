@@ -1,4 +1,4 @@
-// .users, .user, .grant, .revoke and .token (docs/shell.md#manage-users).
+// .users, .user, .grant, .revoke and .token (docs/operate/shell.md#manage-users).
 #include <algorithm>
 #include <set>
 
@@ -239,7 +239,7 @@ void Session::show_token(const Json& token, const std::string& user, const std::
                                   "\nexpires: " + (token.has("expires") ? token["expires"].text() : "never") +
                                   "\nurl:     " + url.text() +
                                   "\nThe secret is this user's password. Save it now: it cannot be shown again."
-                                  "\nFor an application, add the settings of docs/application.md to the URL.");
+                                  "\nFor an application, add the settings of docs/develop/application.md to the URL.");
 }
 
 std::vector<std::string> Session::voter_addresses() {

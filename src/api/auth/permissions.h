@@ -1,4 +1,4 @@
-// Permissions: what the "perms" of a user grant in each database (docs/security.md). Pure.
+// Permissions: what the "perms" of a user grant in each database (docs/operate/security.md). Pure.
 //
 //   query            in `main` only. `all`, and the permissions that concern no one database, count everywhere.
 //   query@shop       in that database; `query@tenant-*` and `query@*` are patterns.

@@ -1,4 +1,5 @@
-// Warnings: logs where an application written for libsql-server silently gets other behavior here (docs/libsql.md).
+// Warnings: logs where an application written for libsql-server silently gets other behavior here
+// (docs/develop/libsql.md).
 //
 // It stands between the libSQL front ends and the node, and passes every call on unchanged. When a client writes
 // without having set PRAGMA foreign_keys itself, an occasional local read checks whether the schema has foreign keys

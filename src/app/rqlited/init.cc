@@ -1,4 +1,5 @@
-// rqlited init: writes and updates the configuration of a secure cluster (docs/setup.md), and prints the next steps.
+// rqlited init: writes and updates the configuration of a secure cluster (docs/operate/setup.md), and prints the next
+// steps.
 #include <algorithm>
 #include <array>
 #include <cstdio>
@@ -147,7 +148,8 @@ std::string Init::rotation_steps(const setup::Change& change) const {
 std::string Init::old_machine_steps(const setup::Change& change) const {
   return std::string(change.revoked ? "The nodes then refuse the old machine's key."
                                     : "The old machine's key is NOT revoked: its certificate was not from this CA.") +
-         " Erase its disk. If you cannot, see security.md in the manual, and run:\n" + command("-rotate ca,nodes");
+         " Erase its disk. If you cannot, see operate/security.md in the manual, and run:\n" +
+         command("-rotate ca,nodes");
 }
 
 Result<std::string> Init::put_archive(const setup::Nodes& nodes, ClusterAge age) {
@@ -166,9 +168,11 @@ Result<std::string> Init::create() {
            " sudo -u rqlite rqlited doctor -config /etc/rqlite/rqlited.toml\n";
   steps += "Open the shell as the administrator:\n  rqlite --profile " + path("admin.toml") + "\n";
   steps += "Give the application " + path("ca.pem") + " and this URL:\n" + url(change, "app");
-  steps += "Add the settings that docs/application.md recommends for its framework to that URL.\n";
+  steps += "Add the settings that docs/develop/application.md recommends for its framework to that URL.\n";
   steps += "Add " + path("prometheus.yml") + " to Prometheus, with alerts.yml, ca.pem and passwords/prometheus.\n";
-  if (flags_.history.empty()) steps += "There are no backups yet: add -history FILE, or see backup.md in the manual.\n";
+  if (flags_.history.empty()) {
+    steps += "There are no backups yet: add -history FILE, or see operate/backup.md in the manual.\n";
+  }
   if (hosts.size() < 3) steps += "With fewer than three nodes, there is no automatic failover.\n";
   return "Wrote " + flags_.directory + ". Keep it private and backed up: it has the CA's key and all passwords.\n" +
          steps;
@@ -227,7 +231,8 @@ Result<std::string> Init::next_step() {
 Result<std::string> Init::recreate() {
   RQ_TRY(const setup::Change change, commit(setup::recreate(cluster_), "-recreate"));
   return "Recreated " + flags_.directory + ", with a new certificate authority and a new administrator.\n" +
-         "Tokens and the other passwords stay valid. Afterward, check .users in the shell, and see users.md.\n" +
+         "Tokens and the other passwords stay valid. Afterward, check .users in the shell, and see "
+         "operate/users.md.\n" +
          rotation_steps(change);
 }
 

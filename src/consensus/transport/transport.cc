@@ -263,7 +263,7 @@ bool TransportImpl::accept_raft(const std::shared_ptr<Link>& link, const Hello& 
     port_->refuse(
         link,
         "the connection is meant for the previous member at this address; this is expected until a leader has "
-        "replaced it with the new node, but if most voters have lost their data, see docs/recovery.md");
+        "replaced it with the new node, but if most voters have lost their data, see docs/operate/recovery.md");
     return false;
   }
   if (!accepts(hello.peer_key)) {

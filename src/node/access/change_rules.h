@@ -1,4 +1,4 @@
-// What a change does to the users that a cluster keeps (docs/users.md). Pure.
+// What a change does to the users that a cluster keeps (docs/operate/users.md). Pure.
 #pragma once
 
 #include <cstddef>

@@ -118,7 +118,8 @@ void check_backups(Findings& out, const Cluster& cluster, const Group& main) {
   if (production && !without.empty())
     out.push_back(about_backups(Finding::Level::Warning, "no_backups",
                                 "these voters of a production cluster make no backups: " + joined(without),
-                                "add an archive with `rqlited init -o DIR -history FILE`, or see docs/backup.md"));
+                                "add an archive with `rqlited init -o DIR -history FILE`, "
+                                "or see docs/operate/backup.md"));
 }
 
 bool has_abandoned_timeline(const Cluster& cluster) {

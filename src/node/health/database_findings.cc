@@ -42,7 +42,7 @@ class DatabaseCheck {
     check_row_locks();
     if (group_.leading != nullptr && !group_.leading->divergence().empty())
       add(Level::Bad, "diverged", "writes fail: " + group_.leading->divergence(),
-          R"(see "Resolve replica divergence" in docs/recovery.md)");
+          R"(see "Resolve replica divergence" in docs/operate/recovery.md)");
     if (group_.leading != nullptr) check_jobs(*group_.leading);
     if (!is_main_) return;
     compare_archives();
@@ -144,7 +144,7 @@ class DatabaseCheck {
     std::erase_if(missing, [this](const std::string& id) { return group_.live.contains(id); });
     const std::string seen = std::to_string(live) + " of " + std::to_string(voters) + " voters reachable, " +
                              std::to_string(group_.quorum()) + " needed";
-    const std::string recover = is_main_ ? R"(see "Recover from quorum loss" in docs/recovery.md)"
+    const std::string recover = is_main_ ? R"(see "Recover from quorum loss" in docs/operate/recovery.md)"
                                          : "run `POST /databases/" + name_ + "/recover`, which can lose recent writes";
     if (live < group_.quorum())
       add(Level::Bad, "no_quorum", "no quorum: " + seen,

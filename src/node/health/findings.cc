@@ -41,7 +41,7 @@ class NodeCheck {
     if (!access.open_at().empty())
       add(Level::Warning, "open_access", "access",
           name_ + " lets anyone who can reach " + access.open_at() + " change all data without authentication",
-          "define users with -auth, or require client certificates; see docs/security.md");
+          "define users with -auth, or require client certificates; see docs/operate/security.md");
   }
 
   void running() {

@@ -77,7 +77,8 @@ class Part {
  public:
   virtual ~Part() = default;
   // Declares flags, whose variables are members of the part, after naming their topic. They show in -h and
-  // docs/configuration.md, and can be set in the environment and the configuration file. `doctor` calls only this.
+  // docs/reference/configuration.md, and can be set in the environment and the configuration file. `doctor` calls only
+  // this.
   virtual void flags(config::FlagSet& flags) { (void)flags; }
   // The flags are read, nothing else was touched. An error ends the process; its detail is the last line of the log.
   // `disk` outlives the part.

@@ -1,5 +1,5 @@
-// GET /db/changes: tells whoever listens which rows change (docs/changes.md). Flag -watch: the cluster keeps what
-// changed, so that there is something to tell.
+// GET /db/changes: tells whoever listens which rows change (docs/develop/changes.md). Flag -watch: the cluster keeps
+// what changed, so that there is something to tell.
 //
 // A listener who names an index gets what is behind it. What this node hasn't applied yet it waits for, if the leader
 // has it; else that index is of another history.

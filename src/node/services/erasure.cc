@@ -1,4 +1,4 @@
-// POST /db/erase/responses and /db/erase/files: the steps of `.erase` that SQL cannot do (docs/reference/erasure.md).
+// POST /db/erase/responses and /db/erase/files: the steps of `.erase` that SQL cannot do (docs/operate/erasure.md).
 #include <atomic>
 #include <string>
 

@@ -1,5 +1,5 @@
-// Hrana over HTTP and WebSocket: the protocol of libSQL clients (docs/libsql.md), in JSON. GET /v3-protobuf has no
-// route on purpose: its 404 tells clients to use JSON.
+// Hrana over HTTP and WebSocket: the protocol of libSQL clients (docs/develop/libsql.md), in JSON. GET /v3-protobuf has
+// no route on purpose: its 404 tells clients to use JSON.
 #include <atomic>
 #include <memory>
 #include <optional>

@@ -1,4 +1,4 @@
-// The names of databases (docs/databases.md). Pure.
+// The names of databases (docs/develop/databases.md). Pure.
 #pragma once
 
 #include <algorithm>

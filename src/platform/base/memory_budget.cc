@@ -20,7 +20,7 @@ constexpr std::size_t kShares = 16, kLargeShares = 9, kSingleShares = 12, kBudge
 constexpr std::size_t kBaseBytes = std::size_t{56} << 20;  // code and caches, which even the smallest node needs
 constexpr std::size_t kSmallPerShare = 4;  // the largest small reservation fits into a share so many times
 constexpr unsigned kOvertakesMax = 8;
-constexpr std::size_t kCopiesOfBody = 5, kBytesPerItem = 320;  // measured: docs/limits.md#memory
+constexpr std::size_t kCopiesOfBody = 5, kBytesPerItem = 320;  // measured: docs/reference/limits.md#memory
 
 std::string mebibytes(std::size_t bytes) { return std::to_string(bytes >> 20) + " MiB"; }
 

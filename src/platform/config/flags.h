@@ -1,4 +1,4 @@
-// A node's settings, from the command line, the environment and a configuration file (docs/configuration.md).
+// A node's settings, from the command line, the environment and a configuration file (docs/reference/configuration.md).
 // Validation has rqlite v10's order and messages (docs/reference/process.md#refused-flags).
 #pragma once
 

@@ -1,4 +1,4 @@
-// Options: a node's settings (docs/configuration.md). Plain values, immutable once parsed.
+// Options: a node's settings (docs/reference/configuration.md). Plain values, immutable once parsed.
 #pragma once
 
 #include <chrono>

@@ -1,6 +1,7 @@
-// The sources of flag values other than the command line (docs/configuration.md). A function sets only flags that are
-// not set yet, so the source with the highest precedence is applied first. Every error is Errc::BadRequest, leaves the
-// flags partly set, and never quotes the value of a string flag, which may be secret. Used by one thread, at startup.
+// The sources of flag values other than the command line (docs/reference/configuration.md). A function sets only flags
+// that are not set yet, so the source with the highest precedence is applied first. Every error is Errc::BadRequest,
+// leaves the flags partly set, and never quotes the value of a string flag, which may be secret. Used by one thread, at
+// startup.
 #pragma once
 
 #include <map>

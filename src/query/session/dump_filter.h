@@ -1,4 +1,5 @@
-// Adapts the dumps of other tools to our SQLite, one statement at a time (docs/backup.md#dumps-of-other-tools). Pure.
+// Adapts the dumps of other tools to our SQLite, one statement at a time (docs/operate/backup.md#dumps-of-other-tools).
+// Pure.
 //
 // The sqlite3 shell loads these dumps because it continues after an error, or because its SQLite has other compile
 // options. A load stops at the first error, so such statements are skipped or prepared for. The server and the shell

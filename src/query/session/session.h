@@ -1,4 +1,4 @@
-// Session: runs a client's statements as one SQLite connection would, whatever the protocol (docs/sessions.md).
+// Session: runs a client's statements as one SQLite connection would, whatever the protocol (docs/develop/sessions.md).
 //
 // It turns statements into requests to the node (plan.h) and keeps the connection's State up to date with the replies.
 //

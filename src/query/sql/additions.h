@@ -1,4 +1,4 @@
-// Additions: what we add to SQLite's SQL on one connection (docs/sql.md).
+// Additions: what we add to SQLite's SQL on one connection (docs/develop/sql.md).
 //
 // They change what a statement does, so they can be disabled: the writer offers them from apply rules 6 on, and
 // without them a connection has exactly SQLite's results and errors. Read connections always offer them. A name that

@@ -1,4 +1,5 @@
-// libSQL's ALTER TABLE t ALTER COLUMN c TO <column definition>, which SQLite's parser does not know (docs/sql.md).
+// libSQL's ALTER TABLE t ALTER COLUMN c TO <column definition>, which SQLite's parser does not know
+// (docs/develop/sql.md).
 //
 // libSQL only replaces the definition in the schema. We also keep the rows consistent with it, or refuse:
 //   - rows that are older than the column (ADD COLUMN) keep the default that they showed;

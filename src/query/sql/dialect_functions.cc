@@ -1,4 +1,4 @@
-// What the Python dialects need for PostgreSQL's meaning (docs/sql.md#case-microseconds-and-errors).
+// What the Python dialects need for PostgreSQL's meaning (docs/develop/sql.md#case-microseconds-and-errors).
 #include <re2/re2.h>
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// The SQL functions that we add to SQLite's (docs/sql.md), as tables. sql/additions.h registers them.
+// The SQL functions that we add to SQLite's (docs/develop/sql.md), as tables. sql/additions.h registers them.
 //
 // Their results and their error messages are replicated data: once released, a change needs a new level of the apply
 // rules. They depend on nothing but their arguments, the connection's random numbers and the time of its VFS.

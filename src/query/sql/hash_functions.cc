@@ -1,4 +1,4 @@
-// md5() and the SHA functions (docs/sql.md#hashes).
+// md5() and the SHA functions (docs/develop/sql.md#hashes).
 #include <openssl/evp.h>
 
 #include <array>

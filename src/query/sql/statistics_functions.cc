@@ -1,4 +1,4 @@
-// Variance and standard deviation (docs/sql.md#statistics).
+// Variance and standard deviation (docs/develop/sql.md#statistics).
 //
 // The sums are exact. Rounded ones lose the variance of large values that are close together, and that of every window
 // frame after a large value has left it.

@@ -1,4 +1,4 @@
-// libSQL's float32 vectors: a BLOB of little-endian IEEE 754 numbers, or text like '[1, 2.5]' (docs/sql.md).
+// libSQL's float32 vectors: a BLOB of little-endian IEEE 754 numbers, or text like '[1, 2.5]' (docs/develop/sql.md).
 //
 // Distances have the same bits on every processor: sums run in the order of the elements, in single precision, and the
 // file is compiled without fused multiply-add. Pure. Errors: Errc::Sql, with libSQL's messages; they are replicated

@@ -1,4 +1,4 @@
-// The one rule for how long an interactive transaction may wait and run (docs/limits.md#time-limits). Pure.
+// The one rule for how long an interactive transaction may wait and run (docs/reference/limits.md#time-limits). Pure.
 #pragma once
 
 #include <chrono>

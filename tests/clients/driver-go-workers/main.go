@@ -1,7 +1,7 @@
 // Places orders through a framework while driver_go_workers_test.py kills the leader. usage: workers FRAMEWORK URL
 //
 // An order inserts its number into the table orders and decrements stock.remaining, in one transaction.
-// openPool and placeOrder come from docs/go.md.
+// openPool and placeOrder come from docs/develop/go.md.
 package main
 
 import (

@@ -1,5 +1,5 @@
 // The application of availability_test.py on GORM. With the argument "dialect", it tests that dialect instead.
-// openGORM comes from docs/go.md.
+// openGORM comes from docs/develop/go.md.
 package main
 
 import (

@@ -7,7 +7,7 @@ const { TEXT, fails, run, overBothTransports } = require('./flows')
 
 const { RQ_AUTH } = process.env
 
-// As in docs/libsql.md. The adapter classifies errors by a numeric code that @libsql/client sets for local files only,
+// As in docs/develop/libsql.md. The adapter classifies errors by a numeric code that @libsql/client sets for local files only,
 // so no server can cause P2002 without this.
 const { ResponseError } = require('@libsql/hrana-client')
 const CODES = { UNIQUE: 2067, 'NOT NULL': 1299, 'FOREIGN KEY': 787 }

@@ -1,4 +1,4 @@
-"""The schema editor. It alters a table in place where Django's SQLite backend would copy it (docs/large-tables.md)."""
+"""The schema editor. It alters a table in place where Django's SQLite backend would copy it (docs/develop/schema-changes.md)."""
 
 import contextlib
 import inspect

@@ -119,7 +119,7 @@ function disabled() {
       ". The file names a location in S3, Google Cloud Storage or Azure, or a directory that all nodes share:",
     ),
     el("p", {}, el("code", { text: example })),
-    el("p", { class: "muted", text: "See docs/point-in-time-recovery.md in the manual." }),
+    el("p", { class: "muted", text: "See docs/operate/point-in-time-recovery.md in the manual." }),
   );
 }
 
