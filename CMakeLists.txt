@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 3.25)
 project(rqlitepp VERSION 10.0.0 LANGUAGES C CXX)
-set(RQ_RELEASE 6)  # our own number (docs/operate/upgrading.md#releases); the version above is that of the API
+set(RQ_RELEASE 7)  # our own number (docs/operate/upgrading.md#releases); the version above is that of the API
 set(RQ_PACKAGE_VERSION ${PROJECT_VERSION}+release${RQ_RELEASE})
 
 set(CMAKE_CXX_STANDARD 20)

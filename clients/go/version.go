@@ -1,4 +1,4 @@
 package rqlitepp
 
 // Version is that of the driver. Its major version is the number of the release.
-const Version = "6.0.0"
+const Version = "7.0.0"

@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>rqlitepp</groupId>
   <artifactId>rqlitepp-jdbc</artifactId>
-  <version>6.0.0</version>
+  <version>7.0.0</version>
   <description>A JDBC driver for rqlite++ that survives failovers</description>
   <licenses>
     <license><name>MIT</name></license>

@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>rqlitepp</groupId>
   <artifactId>rqlitepp-hibernate</artifactId>
-  <version>6.0.0</version>
+  <version>7.0.0</version>
   <description>Hibernate's dialect for rqlite++</description>
   <licenses>
     <license><name>MIT</name></license>

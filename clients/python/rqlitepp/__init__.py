@@ -46,7 +46,7 @@ from ._errors import (
 )
 from ._type_objects import BINARY, DATETIME, NUMBER, ROWID, STRING
 
-__version__ = "6.0.0"  # the major version is the number of the release
+__version__ = "7.0.0"  # the major version is the number of the release
 
 apilevel = "2.0"
 threadsafety = 2

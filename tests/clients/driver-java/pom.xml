@@ -6,7 +6,7 @@
   <version>1</version>
   <dependencies>
     <dependency>
-      <groupId>rqlitepp</groupId><artifactId>rqlitepp-jdbc</artifactId><version>6.0.0</version>
+      <groupId>rqlitepp</groupId><artifactId>rqlitepp-jdbc</artifactId><version>7.0.0</version>
     </dependency>
     <dependency>
       <groupId>org.xerial</groupId><artifactId>sqlite-jdbc</artifactId><version>3.54.1.0</version>

@@ -16,7 +16,7 @@ import java.util.logging.Logger;
  */
 public final class Driver implements java.sql.Driver {
     /** The number of the release, which is the major version. */
-    static final int RELEASE = 6;
+    static final int RELEASE = 7;
 
     static {
         try {
