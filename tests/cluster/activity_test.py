@@ -121,7 +121,10 @@ def test_a_transaction_is_listed_with_those_that_wait_for_it_and_can_be_canceled
     session = begin(asked, 'INSERT INTO "orders" SELECT "secret", count("total") FROM "orders"')
     blocked = start(asked, "/db/execute", "INSERT INTO orders VALUES('after', 0)")
     waiting = find(watching, "INSERT INTO orders", waits_for="write_lock")
-    assert cancel(watching, waiting["id"])[0] == 409 and waiting["can_cancel"] is False
+    assert waiting["can_cancel"] is True
+    unwanted = start(asked, "/db/execute", "DELETE FROM orders")
+    assert cancel(watching, find(watching, "DELETE FROM orders", waits_for="write_lock")["id"]) == (200, None)
+    assert "canceled by an operator" in str(unwanted.result())
     _, rows, _ = shell(watching, ".activity")
     [row] = [row for row in rows if row["state"] == "idle transaction, holds write lock"]
     assert (row["node"], row["sql"]) == (leader.id, 'INSERT INTO "orders" SELECT ?, count("total") FROM "orders"')

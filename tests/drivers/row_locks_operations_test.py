@@ -2,10 +2,12 @@
 """Row locks together with change capture, the history, the shell, snapshots and backups."""
 
 import json
+from contextlib import closing
+from functools import partial
 from pathlib import Path
 
-from interleavings_test import run_tests
-from row_locking import Database, wait_for
+from interleavings_test import in_background, run_tests
+from row_locking import Database, finished, outcome, rqlitepp, wait_for
 
 # isort: split
 from activity_test import shell
@@ -68,6 +70,37 @@ def test_activity_shows_who_waits_for_whom() -> None:
         assert by_verb["UPDATE"]["state"].endswith("uses row locks"), rows
         assert by_verb["DELETE"]["state"].endswith("blocked by " + by_verb["UPDATE"]["id"]), rows
         db.play("a: COMMIT | b: resumes")
+
+
+def test_a_write_that_stops_waiting_for_a_row_never_runs() -> None:
+    write = "UPDATE t SET v = 7 WHERE id = 1"
+
+    def through_driver(node: Node, options: str = "", busy_timeout_ms: int = 0) -> object:
+        with closing(rqlitepp.connect(f"rqlite://{node.http_addr}{options}", isolation_level=None)) as connection:
+            if busy_timeout_ms:
+                connection.execute(f"PRAGMA busy_timeout={busy_timeout_ms}")
+            return outcome(connection, write)
+
+    def cancel(node: Node) -> None:
+        [listed] = wait_for(lambda: node.json("GET", "/activity")["statements"], "the write")
+        assert node.json("POST", "/activity/cancel", {"id": listed["id"]}) == {"canceled": True}
+
+    with Database(2) as db, db.case(SCHEMA):
+        [follower] = db.followers()
+        db.play("a: UPDATE t SET v = 1 WHERE id = 1")
+        patient = in_background(through_driver, follower, "", 5000)
+        assert "timed out waiting for a row lock" in str(finished(patient, "busy_timeout"))
+        for node in db.nodes:
+            assert "statement_timeout" in str(through_driver(node, "?statement_timeout=300ms"))
+            wait_for(lambda: not db.node.json("GET", "/activity")["statements"], "the withdrawal")
+            for call in (partial(through_driver, node), partial(node.request, "POST", "/db/execute", [write])):
+                waiting = in_background(call)
+                wait_for(lambda: db.waiters() == 1, "the write to wait")
+                cancel(follower)
+                assert "canceled by an operator" in str(finished(waiting, "the canceled write"))
+        assert "timeout" in str(follower.request("POST", "/db/execute?timeout=300ms", [write]))
+        wait_for(lambda: not db.node.json("GET", "/activity")["statements"], "the withdrawal")
+        db.play("a: COMMIT | x: UPDATE t SET v = v + 1 WHERE id = 1 RETURNING v -> 2")
 
 
 def test_a_snapshot_has_the_setting() -> None:

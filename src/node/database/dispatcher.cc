@@ -329,7 +329,9 @@ template <class Response, class Message>
 void Dispatcher::send(const Call& call, const std::string& leader, CallType type, Message& message, Watch watch) {
   message.mutable_request()->Swap(&call->request);
   cluster::fill(*message.mutable_credentials(), call->routing.credentials);
-  put_options(call->options, message);
+  command::Options options = call->options;
+  options.forward_timeout = call->routing.timeout;
+  put_options(options, message);
   message.set_fetches(true);
   if (watch) {
     message.mutable_request()->set_tag(watch->tag());

@@ -15,6 +15,7 @@ void put_options(const command::Options& options, Message& message) {
   if constexpr (requires { message.min_index(); }) {
     message.set_min_index(options.min_index.value);
     if (options.min_index) message.set_min_index_timeout_ns(options.min_index_timeout.count());
+    message.set_forward_timeout_ns(options.forward_timeout.count());
   }
 }
 
@@ -27,6 +28,7 @@ command::Options options_in(const Message& message) {
   if constexpr (requires { message.min_index(); }) {
     options.min_index = Index{message.min_index()};
     options.min_index_timeout = std::chrono::nanoseconds(message.min_index_timeout_ns());
+    options.forward_timeout = std::chrono::nanoseconds(message.forward_timeout_ns());
   }
   return options;
 }

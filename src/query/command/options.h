@@ -15,6 +15,9 @@ struct Options {
   // A read waits so long until the node that serves it has applied the index; 0: it does not wait.
   Index min_index;
   std::chrono::nanoseconds min_index_timeout = std::chrono::seconds(30);
+  // The node that has forwarded the request reports a timeout after this time, so a write that still waits for a lock
+  // is then withdrawn. 0: no limit.
+  std::chrono::nanoseconds forward_timeout{0};
   Term term;               // a write may enter the log, and a transaction may be opened, only in this one; 0: in any
   std::uint32_t step = 0;  // its number among the requests of its transaction, from 1; 0: not checked
   bool freshness_strict = false;

@@ -241,6 +241,16 @@ Statements::Running::~Running() {
   (newer_ != nullptr ? newer_->older_ : list_.newest) = older_;
 }
 
+void Statements::Running::begin_lock_wait() {
+  const std::lock_guard lock(list_.mutex);
+  in_lock_wait_ = true;
+}
+
+void Statements::Running::end_lock_wait() {
+  const std::lock_guard lock(list_.mutex);
+  in_lock_wait_ = false;
+}
+
 Statements::Listing Statements::running(std::size_t count_max, const Redactor& redact) const {
   Listing out;
   std::size_t total = 0;
@@ -255,7 +265,7 @@ Statements::Listing Statements::running(std::size_t count_max, const Redactor& r
                             .statements = one->request_.statements_size(),
                             .waits = since ? std::nullopt : std::optional(one->waits_.load(std::memory_order_relaxed)),
                             .time = std::max(now - since.value_or(one->begun_), nanoseconds(0)),
-                            .can_cancel = one->can_cancel_},
+                            .can_cancel = one->can_cancel_ || one->in_lock_wait_},
                        one);
     }
     total += all.size();
@@ -283,7 +293,7 @@ Result<> Statements::cancel(Id id) {
   while (one != nullptr && one->number_ != id.request) one = one->older_;
   if (one == nullptr || (id.statement != command::Progress::kAll && id.statement != one->progress_->statement()))
     return fail(Errc::NotFound);
-  if (!one->can_cancel_) return fail(Errc::Unsupported, kCannotCancel);
+  if (!one->can_cancel_ && !one->in_lock_wait_) return fail(Errc::Unsupported, kCannotCancel);
   one->progress_->cancel(id.statement);
   return {};
 }

@@ -92,6 +92,9 @@ class Statements {
     bool canceled() const { return progress_->canceled(); }
     void waits_for(Waits what) { waits_.store(what, std::memory_order_relaxed); }
     bool can_cancel() const { return can_cancel_; }
+    // A write can be canceled between these two calls, and must check canceled() after the second.
+    void begin_lock_wait();
+    void end_lock_wait();
 
    private:
     friend class Statements;
@@ -102,6 +105,7 @@ class Statements {
     const bool can_cancel_;
     command::Progress* const progress_;
     std::atomic<Waits> waits_{Waits::Connection};
+    bool in_lock_wait_ = false;  // guarded by the list's mutex
     std::uint64_t number_ = 0;
     Running *older_ = nullptr, *newer_ = nullptr;  // in the list
   };
@@ -118,7 +122,7 @@ class Statements {
     std::size_t omitted = 0;
   };
   Listing running(std::size_t count_max, const Redactor& redact) const;
-  // Errc::NotFound: that statement has ended. Errc::Unsupported: it is a write.
+  // Errc::NotFound: that statement has ended. Errc::Unsupported: it is a write that does not wait for a lock.
   Result<> cancel(Id id);
   static constexpr const char* kCannotCancel =
       "this write cannot be canceled while it waits; once it is being applied, cancel it by its new ID in the list";

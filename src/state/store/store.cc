@@ -810,15 +810,14 @@ void Store::find_tables(const std::shared_ptr<SqlJob>& job) {
 void Store::wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
                          const transaction::Gate::Mark& compiled, bool may_share) {
   list(*job, Waits::Lock, true);
-  auto entered = [this, job, asked = clock_.now()](transaction::Gate::Pass pass) {
-    if (!pass) return job->finish(fail(Errc::Busy, "the write was withdrawn, because its client has disconnected"));
-    list(*job, Waits::Log, true);
-    job->pass_ = std::move(pass);
-    hand_over(job, clock_.now() - asked);
+  const SteadyTime asked = clock_.now();
+  job->begin_lock_wait(asked);
+  auto entered = [this, job, asked](transaction::Gate::Pass pass) {
+    if (job->end_lock_wait(std::move(pass))) hand_over(job, clock_.now() - asked);
   };
   const auto share = [&] { write_with_row_locks(job, uses, compiled); };
   gate_.enter(
-      uses, compiled, std::move(entered), [&job = *job] { return job.options.numbered && job.canceled(); },
+      uses, compiled, std::move(entered), [&job = *job] { return job.why_withdrawn().has_value(); },
       may_share ? std::function<void()>(std::cref(share)) : nullptr);
 }
 

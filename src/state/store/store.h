@@ -78,6 +78,9 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   friend class Store;
   virtual void finished(Result<command::Outcome>&& result) = 0;  // must not block
   void release_claim();
+  void begin_lock_wait(SteadyTime now);
+  std::optional<Error> why_withdrawn() const;        // of a write that waits for a lock; from any thread
+  bool end_lock_wait(transaction::Gate::Pass pass);  // false: it was withdrawn, and has ended
 
   Store* store_ = nullptr;   // these three are set once, by Store::run()
   std::uint32_t facts_ = 0;  // sql::examine()
@@ -85,6 +88,7 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   // What it holds in the store.
   Term claim_;  // executor::RelayedWrites::claim()
   transaction::Gate::Pass pass_;
+  SteadyTime row_wait_until_ = SteadyTime::max(), forwarded_until_ = SteadyTime::max();
   command::Progress progress_;
   std::optional<sql::Statements::Running> listed_;  // while it waits, or may run for long
 };

@@ -5,11 +5,51 @@
 #include <vector>
 
 #include "executor/settings.h"
+#include "executor/supervised_run.h"
 #include "sql/statement_facts.h"
 #include "store/store.h"
 #include "transaction/transactions.h"
 
 namespace rq::store {
+namespace {
+
+constexpr std::chrono::nanoseconds kWaitMax = std::chrono::years(1);  // so that a deadline cannot overflow
+
+Error client_has_left() { return {Errc::Busy, "the write was withdrawn, because its client has disconnected"}; }
+
+}  // namespace
+
+void SqlJob::begin_lock_wait(SteadyTime now) {
+  if (!queued_) listed_->begin_lock_wait();  // a batch has the acknowledged writes of many clients
+  // If the time has passed already, as in the trial of a large load, no lock was the cause.
+  if (options.forward_timeout > now - begun) forwarded_until_ = begun + std::min(options.forward_timeout, kWaitMax);
+}
+
+std::optional<Error> SqlJob::why_withdrawn() const {
+  if (progress_.canceled())
+    return Error{Errc::Timeout, std::string(executor::stopped_text(raft::Stop::Reason::Cancel))};
+  const SteadyTime now = store_->clock_.now();
+  if (now >= row_wait_until_) {
+    return Error{.code = Errc::Busy,
+                 .detail = "timed out waiting for a row lock, which another transaction holds; retry later "
+                           "(PRAGMA busy_timeout sets the limit)",
+                 .cause = Cause::Locked};
+  }
+  if (now >= forwarded_until_ || (options.numbered && canceled())) return client_has_left();
+  return std::nullopt;
+}
+
+bool SqlJob::end_lock_wait(transaction::Gate::Pass pass) {
+  listed_->end_lock_wait();  // first, so that a cancellation either counts or is refused
+  if (std::optional<Error> why = why_withdrawn(); why || !pass) {
+    pass.leave();
+    finish(fail(why.value_or(client_has_left())));
+    return false;
+  }
+  listed_->waits_for(sql::Statements::Waits::Log);
+  pass_ = std::move(pass);
+  return true;
+}
 
 void Store::expect_replay(std::chrono::nanoseconds time) {
   constexpr auto kRecently = std::chrono::seconds(10);
@@ -43,18 +83,17 @@ bool Store::sets_row_locks_too_early(const pb::Request& request) const {
 void Store::write_with_row_locks(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
                                  const transaction::Gate::Mark& compiled) {
   using transaction::TrialWrite;
+  if (const std::chrono::milliseconds limit(job->request.session().busy_timeout_ms()); limit.count() != 0)
+    job->row_wait_until_ = clock_.now() + limit;
   const auto give_up = [=, this] { wait_at_gate(job, uses, compiled, /*may_share=*/false); };
   if (!TrialWrite::is_possible(job->request, uses)) return give_up();
-  const auto with_view = [this, job](const std::function<void(const TrialWrite::Snapshot*)>& use) {
-    job->options.numbered && job->canceled() ? use(nullptr) : transactions_->with_trial_view(use);
-  };
+  const auto with_view = std::bind_front(&transaction::Transactions::with_trial_view, transactions_.get());
+  const auto withdrawn = [&job = *job] { return job.why_withdrawn().has_value(); };
   const auto propose = [this, job](const pb::Request& request, Term term, transaction::Gate::Pass pass) {
-    list(*job, sql::Statements::Waits::Log, true);
-    job->pass_ = std::move(pass);
-    hand_over(job, request, clock_.now(), term);
+    if (job->end_lock_wait(std::move(pass))) hand_over(job, request, clock_.now(), term);
   };
-  std::make_shared<TrialWrite>(gate_, *row_locks_, job->request, uses, TrialWrite::Host{with_view, propose, give_up})
-      ->start();
+  const TrialWrite::Host host{with_view, propose, give_up, withdrawn};
+  std::make_shared<TrialWrite>(gate_, *row_locks_, job->request, uses, host)->start();
 }
 
 void Store::open_transactions() {

@@ -68,6 +68,7 @@ struct Party {  // a transaction that wants or has the turn
   // Of a sharer.
   Gate::Sharer shares = Gate::Sharer::No;
   std::function<void(bool)> released = nullptr;
+  std::function<bool()> withdrawn = nullptr;
   bool is_exclusive = false, is_replaying = false;
   std::chrono::nanoseconds idle{0};  // before `idle_since`
   std::optional<SteadyTime> idle_since = {};
@@ -226,6 +227,7 @@ struct Gate::State {
   }
   void end_idle_sharers(Gate& gate, Calls& calls);
   void drop_withdrawn(Calls& calls);
+  void end_withdrawn_sharers(Gate& gate, Calls& calls);
   void end_overdue(Gate& gate, Calls& calls);
   void lose(Gate& gate, Party& party, const Error& why, Calls& calls);
   void pass_on(Gate& gate, Calls& calls);
@@ -295,6 +297,12 @@ void Gate::State::drop_withdrawn(Calls& calls) {
     if (one.withdrawn && one.withdrawn())
       calls.push_back([entered = std::exchange(one.entered, nullptr)] { entered({}); });
   std::erase_if(held_back, [](const HeldBack& one) { return !one.entered; });
+}
+
+void Gate::State::end_withdrawn_sharers(Gate& gate, Calls& calls) {
+  for (Party* const party : std::vector(sharers))
+    if (party->at == Party::At::Has && party->withdrawn && party->withdrawn())
+      lose(gate, *party, {Errc::Canceled, {}}, calls);
 }
 
 // First the holder: those who have waited as long as its turn may have theirs now.
@@ -514,6 +522,7 @@ SteadyTime Gate::next_deadline() const {
 void Gate::tick() {
   with_state([this](State& state, Calls& calls) {
     state.drop_withdrawn(calls);
+    state.end_withdrawn_sharers(*this, calls);
     state.end_overdue(*this, calls);
     state.end_idle_sharers(*this, calls);
   });
@@ -563,12 +572,13 @@ Gate::Turn::~Turn() {
   gate_.state_->parties.erase(id_);
 }
 
-void Gate::Turn::share(Sharer as, std::function<void(bool)> released) {
+void Gate::Turn::share(Sharer as, std::function<void(bool)> released, std::function<bool()> withdrawn) {
   const std::lock_guard lock(gate_.state_->mutex);
   Party& party = gate_.state_->parties.at(id_);
   RQ_ASSERT(party.at == Party::At::Idle);
   party.shares = as;
   party.released = std::move(released);
+  party.withdrawn = std::move(withdrawn);
 }
 
 void Gate::Turn::set_exclusive(bool exclusive) {

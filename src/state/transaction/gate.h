@@ -173,7 +173,8 @@ class Gate::Turn {
   Turn(const Turn&) = delete;
 
   // Before take(). `released` is called once: when the Pass of its commit() has left, or else when its turn ends.
-  void share(Sharer as, std::function<void(bool committed)> released);
+  // Once `withdrawn` is true, it loses its share, unless it commits. That function is as for enter().
+  void share(Sharer as, std::function<void(bool committed)> released, std::function<bool()> withdrawn = nullptr);
   void set_exclusive(bool exclusive);  // a sharer keeps the others from running, or waits to do so
   void set_replaying(bool replaying);
   // Told {} when it has the turn. Errc::Busy: others had it for too long.

@@ -32,7 +32,7 @@ TrialWrite::TrialWrite(Gate& gate, RowLocks& shared, pb::Request request, sql::T
     : shared_(shared), request_(std::move(request)),
       use_(use.used.is_all() ? sql::TableUse{.used = {"sqlite_schema"}} : std::move(use)), host_(std::move(host)),
       owner_(shared.table().open()), turn_(gate.turn(nullptr)) {
-  turn_->share(Gate::Sharer::Write, std::bind_front(&LockTable::close, &shared_.table(), owner_));
+  turn_->share(Gate::Sharer::Write, std::bind_front(&LockTable::close, &shared_.table(), owner_), host_.withdrawn);
 }
 
 void TrialWrite::start() {

@@ -26,12 +26,13 @@ class TrialWrite : public std::enable_shared_from_this<TrialWrite> {
     executor::PrivateView::Context context;
     executor::PrivateView::Limits limits;
   };
-  // The last two must not block, and exactly one of them is called.
+  // Exactly one of `propose` and `give_up` is called. They must not block.
   struct Host {
-    // Calls it once, on a thread that may run SQL. Null: there is no view, or the write's client has left.
+    // Calls it once, on a thread that may run SQL. Null: there is no view.
     std::function<void(std::function<void(const Snapshot*)>)> with_view;
     std::function<void(const pb::Request&, Term, Gate::Pass)> propose;  // only in that term
     std::function<void()> give_up;                                      // the write must wait at the gate instead
+    std::function<bool()> withdrawn = nullptr;                          // as for Gate::enter(); it then gives up
   };
 
   static bool is_possible(const pb::Request& request, const sql::TableUse& use);
