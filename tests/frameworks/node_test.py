@@ -26,6 +26,7 @@ def test_prisma():
     assert "applied" not in run("prisma", *deploy)
     run_main("prisma")
     assert shop.rows("SELECT id, balance, (SELECT count(*) FROM Entry) FROM Account") == [[1, 6, 7]]
+    run("prisma", "node", "turns.mjs")
 
 
 def test_drizzle():

@@ -1,10 +1,15 @@
-import { PrismaLibSql, type Query, type Queryable } from "@prisma/adapter-libsql";
+import { PrismaLibSql, type Query, type Queryable, type Transaction } from "@prisma/adapter-libsql";
 import type { Client, Config, TransactionMode } from "./api";
 import { PooledClient } from "./client";
+import { Turns } from "./prisma_turns";
+import { parseScript } from "./statement";
 import { parseUrl } from "./url";
 
 type Arguments = ConstructorParameters<typeof PrismaLibSql>;
-type Options = Arguments[1];
+type Options = Arguments[1] & {
+  /** Whether transactions and writes wait for the client's open transaction. The default depends on the URL. */
+  takeTurns?: boolean;
+};
 
 const MODES = new Map<string | undefined, TransactionMode>([
   ["READ UNCOMMITTED", "read_committed"],
@@ -15,12 +20,16 @@ const MODES = new Map<string | undefined, TransactionMode>([
 /** Prisma's adapter for libSQL on this driver: `new PrismaClient({ adapter: new PrismaRqlite({ url }) })`. */
 export class PrismaRqlite extends PrismaLibSql {
   readonly #config: Config;
-  readonly #options: Options;
+  readonly #options: Options | undefined;
+  readonly #turns: Turns | undefined;
 
   constructor(config: Arguments[0], options?: Options) {
     super(config, options);
     this.#config = config;
     this.#options = options;
+    // An invalid URL is reported by connect().
+    const takeTurns = options?.takeTurns ?? !/[?&]transaction_mode=read_committed\b/i.test(config.url);
+    this.#turns = takeTurns ? new Turns() : undefined;
   }
 
   override createClient(config: Config): Client {
@@ -30,16 +39,31 @@ export class PrismaRqlite extends PrismaLibSql {
   /** An adapter for libSQL runs one statement or transaction at a time, so each call gets its own. */
   override async connect(): ReturnType<PrismaLibSql["connect"]> {
     const client = this.createClient(this.#config);
-    const serializable = parseUrl(this.#config.url).transactionMode === "read_committed" ? "write" : undefined;
+    const { transactionMode } = parseUrl(this.#config.url);
+    const serializable = transactionMode === "read_committed" ? "write" : undefined;
     const adapterOn = (target: Partial<Client>) => new AdapterFactory(target, this.#options).connect();
     const adapter = await adapterOn(client);
-    adapter.queryRaw = async (query) => (await adapterOn(client)).queryRaw(query);
-    adapter.executeRaw = async (query) => (await adapterOn(client)).executeRaw(query);
-    adapter.startTransaction = async (level) => {
-      const mode = level === "SERIALIZABLE" ? serializable : MODES.get(level);
+    for (const method of ["queryRaw", "executeRaw"] as const) {
+      adapter[method] = async (query) => {
+        const end = this.#turns && writes(query) && !this.#turns.isNested() && (await this.#turns.take("write"));
+        try {
+          return await (await adapterOn(client))[method](query);
+        } finally {
+          if (end) end();
+        }
+      };
+    }
+    const start = async (level: string | undefined, mode: TransactionMode | undefined) => {
       // That adapter always requests "deferred", which fails under load when a transaction reads before it writes.
       const own = await adapterOn({ transaction: () => client.transaction(mode) });
       return bindingIntegers(await own.startTransaction(MODES.has(level) ? undefined : level));
+    };
+    adapter.startTransaction = (level) => {
+      const mode = level === "SERIALIZABLE" ? serializable : MODES.get(level);
+      if (!this.#turns || MODES.has(level)) return start(level, mode);
+      if (!this.#turns.isNested()) return inTurn(this.#turns, () => start(level, mode));
+      // The outer transaction may hold the write lock, so this one requests it only if it writes.
+      return start(level, transactionMode === "concurrent" ? mode : "deferred");
     };
     return bindingIntegers(adapter);
   }
@@ -48,13 +72,37 @@ export class PrismaRqlite extends PrismaLibSql {
 class AdapterFactory extends PrismaLibSql {
   constructor(
     private readonly client: Partial<Client>,
-    options: Options,
+    options: Arguments[1],
   ) {
     super({ url: "" }, options);
   }
 
   override createClient(): Partial<Client> {
     return this.client;
+  }
+}
+
+/** SQL that cannot be parsed fails without effect, and that error must pass through Prisma's adapter. */
+function writes({ sql }: Query): boolean {
+  try {
+    return !parseScript(sql).every(({ onlyReads }) => onlyReads);
+  } catch {
+    return false;
+  }
+}
+
+async function inTurn(turns: Turns, start: () => Promise<Transaction>): Promise<Transaction> {
+  const end = await turns.take("transaction");
+  try {
+    const transaction = await start();
+    for (const method of ["commit", "rollback"] as const) {
+      const run = transaction[method].bind(transaction);
+      transaction[method] = () => run().finally(end);
+    }
+    return transaction;
+  } catch (error) {
+    end();
+    throw error;
   }
 }
 
