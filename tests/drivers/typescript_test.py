@@ -91,7 +91,8 @@ def test_a_batch_from_commonjs_runs_once_whatever_is_lost():
 
 
 def test_it_works_in_a_bundle_of_es_modules():
-    program = """import { createClient } from "rqlitepp/node";
+    program = """import { createClient } from "rqlitepp/node"; import whole from "rqlitepp";
+        if (whole.createClient !== createClient) throw new Error("the default import is not the module");
         console.log((await createClient(process.env.DATABASE_URL).execute("SELECT 7")).rows[0][0]);"""
     (typescript_project() / "entry.mjs").write_text(program)
     options = ["--bundle", "--platform=node", "--format=esm", "--outfile=bundle.mjs", "--log-level=error"]
@@ -99,6 +100,14 @@ def test_it_works_in_a_bundle_of_es_modules():
     subprocess.run([esbuild, "entry.mjs", *options], cwd=typescript_project(), check=True)
     with new_cluster() as cluster:
         assert node(cluster.start().leader().http_addr, "bundle.mjs") == "7\n"
+
+
+def test_the_unpacked_package_can_be_installed():
+    folder = new_folder()
+    subprocess.run(["tar", "-xf", typescript_project() / "driver.tgz"], cwd=folder, check=True)
+    options = ["--offline", "--no-audit", "--no-fund", "--loglevel=error", "--prefix=.", "--cache=cache"]
+    subprocess.run(["npm", "install", *options, "./package"], cwd=folder, stdout=subprocess.DEVNULL, check=True)
+    subprocess.run(["node", "-e", 'require("rqlitepp").createClient("rqlite://localhost")'], cwd=folder, check=True)
 
 
 def test_a_slow_name_lookup_is_no_failure():
