@@ -17,6 +17,7 @@ final class JdbcConnection extends ConnectionDefaults {
     private static final List<String> WITHOUT_BEGIN = List.of("BEGIN", "COMMIT", "ROLLBACK", "VACUUM");
 
     final Settings settings;
+    final Compatibility compatibility = new Compatibility(this);
 
     private final Session session;
     private final ForeignKeys foreignKeys;

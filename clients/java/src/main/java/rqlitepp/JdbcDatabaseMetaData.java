@@ -224,7 +224,8 @@ final class JdbcDatabaseMetaData extends Capabilities {
 
     @Override
     public String getURL() {
-        return connection.settings.urlWithoutSecrets;
+        Settings settings = connection.settings;
+        return settings.urlWithoutSecrets + (settings.meansPostgresql ? "?compatibility=postgresql" : "");
     }
 
     @Override

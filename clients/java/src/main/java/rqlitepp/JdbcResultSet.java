@@ -27,6 +27,7 @@ import java.time.OffsetTime;
 import java.time.ZoneId;
 import java.time.ZoneOffset;
 import java.time.ZonedDateTime;
+import java.time.temporal.TemporalAdjuster;
 import java.util.Calendar;
 import java.util.List;
 import java.util.Map;
@@ -57,7 +58,8 @@ final class JdbcResultSet extends ResultSetDefaults {
             Map.entry(Date.class, (set, column) -> set.getDate(column)),
             Map.entry(Time.class, (set, column) -> set.getTime(column)),
             Map.entry(Timestamp.class, (set, column) -> set.getTimestamp(column)),
-            Map.entry(Instant.class, (set, column) -> set.getTimestamp(column).toInstant()),
+            Map.entry(Instant.class, (set, column) -> set.meansPostgresql ? set.getZoned(column).toInstant()
+                    : set.getTimestamp(column).toInstant()),
             Map.entry(LocalDateTime.class, JdbcResultSet::getLocal),
             Map.entry(LocalDate.class, (set, column) -> set.getLocal(column).toLocalDate()),
             Map.entry(LocalTime.class, (set, column) -> set.getLocal(column).toLocalTime()),
@@ -69,6 +71,7 @@ final class JdbcResultSet extends ResultSetDefaults {
     private final List<String> columns;
     private final Rows rows;
     private final boolean holdsRowids;
+    private final boolean meansPostgresql;
     private final int rowCount;
     private final JdbcResultSetMetaData metaData;
     /** From 0, before the first row, to one after the last. */
@@ -81,6 +84,7 @@ final class JdbcResultSet extends ResultSetDefaults {
         this.statement = statement;
         columns = result.columns;
         holdsRowids = result.holdsRowids;
+        meansPostgresql = statement != null && statement.connection.settings.meansPostgresql;
         this.rows = rows;
         rowCount = maxRows > 0 ? Math.min(maxRows, rows.size()) : rows.size();
         metaData = new JdbcResultSetMetaData(result, rows);
@@ -109,16 +113,26 @@ final class JdbcResultSet extends ResultSetDefaults {
         return value == null ? 0 : Values.integer(value, bits);
     }
 
+    /** Whether pgjdbc would return a BigDecimal. */
+    private boolean isAmount(int column) throws SQLException {
+        return meansPostgresql && value(column) instanceof Number number && Double.isFinite(number.doubleValue())
+                && metaData.declared(column).matches("(numeric|decimal|real\\s*\\().*");
+    }
+
     private LocalDateTime getLocal(int column) throws SQLException {
         Object value = value(column);
-        if (value instanceof String text && !text.matches("-?\\d+|.*[T ].*[Z+-].*")) {
+        if (meansPostgresql) {
+            return CompatibleValues.readLocal(value, null);
+        } else if (value instanceof String text && !text.matches("-?\\d+|.*[T ].*[Z+-].*")) {
             return Values.local(text);
         }
         return LocalDateTime.ofInstant(Values.instant(value, null), ZoneId.systemDefault());
     }
 
     private ZonedDateTime getZoned(int column) throws SQLException {
-        if (value(column) instanceof String text && text.matches(".*[T ].*[Z+-].*")) {
+        if (meansPostgresql) {
+            return CompatibleValues.readInstant(value(column)).atZone(ZoneOffset.UTC);
+        } else if (value(column) instanceof String text && text.matches(".*[T ].*[Z+-].*")) {
             return ZonedDateTime.parse(text.replace(' ', 'T'));
         }
         return Values.instant(value(column), null).atZone(ZoneOffset.UTC);
@@ -137,7 +151,13 @@ final class JdbcResultSet extends ResultSetDefaults {
     @Override
     public Object getObject(int column) throws SQLException {
         Object value = value(column);
-        if (value instanceof Long number && number == number.intValue()) {
+        String type = meansPostgresql && value != null ? metaData.declared(column) : "";
+        if (type.startsWith("date") || type.startsWith("time")) {
+            return type.equals("date") ? getDate(column)
+                    : type.matches("time\\b.*") ? getTime(column) : getTimestamp(column);
+        } else if (isAmount(column)) {
+            return getBigDecimal(column);
+        } else if (value instanceof Long number && number == number.intValue()) {
             return number.intValue();
         }
         return value instanceof byte[] bytes ? bytes.clone() : value;
@@ -170,7 +190,7 @@ final class JdbcResultSet extends ResultSetDefaults {
     @Override
     public String getString(int column) throws SQLException {
         Object value = value(column);
-        return value == null ? null : Values.text(value);
+        return value == null ? null : isAmount(column) ? getBigDecimal(column).toPlainString() : Values.text(value);
     }
 
     @Override
@@ -212,7 +232,8 @@ final class JdbcResultSet extends ResultSetDefaults {
 
     @Override
     public BigDecimal getBigDecimal(int column) throws SQLException {
-        return value(column) == null ? null : Values.decimal(value(column));
+        return value(column) == null ? null : meansPostgresql
+                ? CompatibleValues.amount(value(column), metaData.declared(column)) : Values.decimal(value(column));
     }
 
     @Override
@@ -223,17 +244,25 @@ final class JdbcResultSet extends ResultSetDefaults {
 
     @Override
     public Timestamp getTimestamp(int column, Calendar calendar) throws SQLException {
-        return value(column) == null ? null : Timestamp.from(Values.instant(value(column), calendar));
+        return value(column) == null ? null : meansPostgresql ? CompatibleValues.readTimestamp(value(column), calendar)
+                : Timestamp.from(Values.instant(value(column), calendar));
     }
 
     @Override
     public Date getDate(int column, Calendar calendar) throws SQLException {
-        return value(column) == null ? null : new Date(getTimestamp(column, calendar).getTime());
+        return value(column) == null ? null : new Date(millis(column, calendar, LocalTime.MIDNIGHT));
     }
 
     @Override
     public Time getTime(int column, Calendar calendar) throws SQLException {
-        return value(column) == null ? null : new Time(getTimestamp(column, calendar).getTime());
+        return value(column) == null ? null : new Time(millis(column, calendar, LocalDate.EPOCH));
+    }
+
+    /** With compatibility=postgresql, `unused` replaces the part of the value that a Date or a Time lacks. */
+    private long millis(int column, Calendar calendar, TemporalAdjuster unused) throws SQLException {
+        return !meansPostgresql ? getTimestamp(column, calendar).getTime() : CompatibleValues.timestamp(
+                CompatibleValues.readLocal(value(column), calendar).with(unused), CompatibleValues.zone(calendar))
+                .getTime();
     }
 
     @Override

@@ -36,7 +36,7 @@ final class JdbcResultSetMetaData extends ResultSetMetaDataDefaults {
         return column - 1;
     }
 
-    private String declared(int column) throws SQLException {
+    String declared(int column) throws SQLException {
         return result.types.get(indexOf(column));
     }
 

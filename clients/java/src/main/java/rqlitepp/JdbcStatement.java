@@ -39,8 +39,13 @@ class JdbcStatement extends StatementDefaults {
      *
      * @param text as a JSON string; the driver has added `keyCount` columns to its RETURNING clause
      * @param parameters as JSON, each after a comma
+     * @param kinds of the parameters, for {@link Expressions}
      */
-    record Call(Sql sql, String text, String parameters, int keyCount) {
+    record Call(Sql sql, String text, String parameters, int keyCount, String kinds) {
+        Call(Sql sql, String text, String parameters, int keyCount) {
+            this(sql, text, parameters, keyCount, "");
+        }
+
         boolean returnsKeys() {
             return keyCount > 0;
         }
@@ -98,7 +103,7 @@ class JdbcStatement extends StatementDefaults {
         boolean risksForeignKeys = connection.beforeScript(running, script);
         boolean hasFailed = true;
         try {
-            send(calls, mayBegin);
+            send(connection.compatibility.adapt(running, calls), mayBegin);
             hasFailed = false;
         } catch (SQLException e) {
             if (isOutside) { // or a pool's next user would continue a transaction that the script began

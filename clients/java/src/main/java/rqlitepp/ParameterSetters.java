@@ -10,6 +10,7 @@ import java.sql.Array;
 import java.sql.Blob;
 import java.sql.Clob;
 import java.sql.Date;
+import java.sql.JDBCType;
 import java.sql.NClob;
 import java.sql.PreparedStatement;
 import java.sql.Ref;
@@ -19,10 +20,14 @@ import java.sql.SQLType;
 import java.sql.SQLXML;
 import java.sql.Time;
 import java.sql.Timestamp;
+import java.sql.Types;
 import java.util.Calendar;
 
-/** Every setter in terms of {@link #setObject(int, Object)}. The Java type alone decides how a value is stored. */
+/** Every setter in terms of three. Without compatibility=postgresql, the Java type alone decides what is stored. */
 interface ParameterSetters extends PreparedStatement {
+    /** Null as the calendar means the JVM's zone. */
+    void bind(int index, Object value, Calendar calendar) throws SQLException;
+
     // Values.
     @Override default void setNull(int index, int type) throws SQLException { setObject(index, null); }
     @Override default void setBoolean(int index, boolean value) throws SQLException { setObject(index, value); }
@@ -38,29 +43,28 @@ interface ParameterSetters extends PreparedStatement {
     @Override default void setDate(int index, Date value) throws SQLException { setObject(index, value); }
     @Override default void setTime(int index, Time value) throws SQLException { setObject(index, value); }
     @Override default void setTimestamp(int index, Timestamp value) throws SQLException { setObject(index, value); }
-    @Override default void setObject(int index, Object value, int type) throws SQLException { setObject(index, value); }
+    @Override default void setObject(int index, Object value, int type) throws SQLException {
+        setObject(index, value, type, -1);
+    }
     @Override default void setBlob(int index, Blob value) throws SQLException { setObject(index, value); }
     @Override default void setClob(int index, Clob value) throws SQLException { setObject(index, value); }
     @Override default void setDate(int index, Date value, Calendar calendar) throws SQLException {
-        setObject(index, value);
+        bind(index, value, calendar);
     }
     @Override default void setTime(int index, Time value, Calendar calendar) throws SQLException {
-        setObject(index, value);
+        bind(index, value, calendar);
     }
     @Override default void setTimestamp(int index, Timestamp value, Calendar calendar) throws SQLException {
-        setObject(index, value);
+        bind(index, value, calendar);
     }
     @Override default void setNull(int index, int type, String typeName) throws SQLException { setObject(index, null); }
     @Override default void setNString(int index, String value) throws SQLException { setObject(index, value); }
     @Override default void setNClob(int index, NClob value) throws SQLException { setObject(index, value); }
-    @Override default void setObject(int index, Object value, int type, int scale) throws SQLException {
-        setObject(index, value);
-    }
     @Override default void setObject(int index, Object value, SQLType type) throws SQLException {
-        setObject(index, value);
+        setObject(index, value, type, -1);
     }
     @Override default void setObject(int index, Object value, SQLType type, int scale) throws SQLException {
-        setObject(index, value);
+        setObject(index, value, type instanceof JDBCType known ? known.getVendorTypeNumber() : Types.OTHER, scale);
     }
 
     // Streams, which are read at once.

@@ -24,7 +24,7 @@ import java.util.regex.Pattern;
 /** A parsed URL. No error repeats the URL, which may contain a password. */
 final class Settings {
     static final List<String> OPTIONS = List.of("user", "password", "failover_timeout", "statement_timeout", "level",
-            "replay", "transaction_mode", "foreign_keys", "single_connection", "ca", "cert", "key");
+            "replay", "transaction_mode", "foreign_keys", "single_connection", "compatibility", "ca", "cert", "key");
 
     private static final Pattern URL = Pattern.compile(
             "(?i:jdbc:rqlite(s?))://(?:([^/?#]*)@)?([^/?#@]+)(?:/([^/?#@]*)/?)?(?:\\?([^#]*))?");
@@ -50,6 +50,7 @@ final class Settings {
     /** Null: as the database has it. */
     final Boolean foreignKeys;
     final boolean singleConnection;
+    final boolean meansPostgresql;
     final Set<String> unknownProperties = new TreeSet<>();
 
     private final Map<String, String> options = new HashMap<>();
@@ -88,6 +89,7 @@ final class Settings {
         replay = isOn("replay");
         foreignKeys = options.containsKey("foreign_keys") ? isOn("foreign_keys") : null;
         singleConnection = options.containsKey("single_connection") && isOn("single_connection");
+        meansPostgresql = !choice("compatibility", "sqlite", "postgresql", "postgres").equals("sqlite");
         unknownProperties.addAll(properties.stringPropertyNames());
         properties.keySet().forEach(name -> unknownProperties.add(name.toString()));
         unknownProperties.removeAll(OPTIONS);

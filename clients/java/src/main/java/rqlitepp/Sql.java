@@ -20,7 +20,7 @@ import java.util.regex.Pattern;
  */
 record Sql(String text, String json, String verb, String subject, int parameterCount, boolean isUpsert,
         boolean isConcurrent, boolean hasReturning, boolean isPlain) {
-    private static final Pattern TOKEN = Pattern.compile("\\x{FEFF}|" // SQLite skips a byte order mark
+    static final Pattern TOKEN = Pattern.compile("\\x{FEFF}|" // SQLite skips a byte order mark
             + "--[^\\n]*+|/\\*.*?(?:\\*/|\\z)|((?:'[^']*+')++|(?:\"[^\"]*+\")++|(?:`[^`]*+`)++|\\[[^\\]]*+]|\\?[0-9]*+"
             + "|[:@$]?[\\w\\P{ASCII}][\\w$\\P{ASCII}]*+|\\S)", Pattern.DOTALL);
     private static final Pattern TRIGGER =
@@ -121,7 +121,7 @@ record Sql(String text, String json, String verb, String subject, int parameterC
         return verb.equals("END") ? "COMMIT" : verb;
     }
 
-    private static boolean isParameter(String token) {
+    static boolean isParameter(String token) {
         return token.charAt(0) == '?' || token.length() > 1 && ":@$".indexOf(token.charAt(0)) >= 0;
     }
 

@@ -105,7 +105,12 @@ final class Values {
 
     // The value is not null in the following.
 
+    /** A real has an exponent only where SQLite's own text has one. */
     static String text(Object value) {
+        if (value instanceof Double real && Math.abs(real) >= 1e-4 && Math.abs(real) < 1e15) {
+            BigDecimal digits = BigDecimal.valueOf(real).stripTrailingZeros();
+            return digits.setScale(Math.max(digits.scale(), 1)).toPlainString();
+        }
         return value instanceof byte[] bytes ? new String(bytes, UTF_8) : value.toString();
     }
 

@@ -1,0 +1,89 @@
+package rqlitepp;
+
+import java.sql.SQLDataException;
+import java.sql.SQLException;
+import java.time.OffsetDateTime;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.stream.Collectors;
+import rqlitepp.JdbcStatement.Call;
+
+/**
+ * Prepares the statements of one connection for compatibility=postgresql. {@link Expressions} guards comparisons, but
+ * cannot see what a column holds that is written, or the rows that an index skips. So the first statement that has a
+ * time and names a table also examines that table's first rows, which reveals a database that was not converted.
+ */
+final class Compatibility {
+    private static final int ROWS_EXAMINED = 1000;
+    private static final String TIME_COLUMNS =
+            "SELECT t.name, c.name FROM sqlite_schema t, pragma_table_info(t.name) c "
+            + "WHERE t.type = 'table' AND t.name COLLATE NOCASE IN (SELECT value FROM json_each(?)) "
+            + "AND (c.type LIKE 'date%' OR c.type LIKE 'time%')";
+    private static final TextCache<Expressions> REWRITTEN = new TextCache<>();
+
+    private final JdbcConnection connection;
+    private final TextCache<Boolean> examinedNames = new TextCache<>();
+
+    Compatibility(JdbcConnection connection) {
+        this.connection = connection;
+    }
+
+    /** DDL stays as it is, because tools compare the schema with their own text. */
+    List<Call> adapt(Deadline deadline, List<Call> calls) throws SQLException {
+        if (!connection.settings.meansPostgresql) {
+            return calls;
+        }
+        List<Call> adapted = new ArrayList<>();
+        for (Call call : calls) {
+            adapted.add(call.sql().onlyReads() || call.sql().changesRows() ? rewrite(deadline, call) : call);
+        }
+        return adapted;
+    }
+
+    private Call rewrite(Deadline deadline, Call call) throws SQLException {
+        Sql sql = call.sql();
+        int offset = OffsetDateTime.now().getOffset().getTotalSeconds();
+        String key = offset + call.kinds() + " " + sql.text();
+        Expressions expressions = REWRITTEN.get(key);
+        if (expressions == null) {
+            expressions = new Expressions(sql.text(), call.kinds(), offset);
+            REWRITTEN.put(key, expressions);
+        }
+        examine(deadline, expressions.names.stream().filter(name -> examinedNames.get(name) == null).toList());
+        String text = Values.quote(expressions.text);
+        String returning = call.text().substring(sql.json().length() - 1);
+        return new Call(sql, text.substring(0, text.length() - 1) + returning, call.parameters(), call.keyCount());
+    }
+
+    private void examine(Deadline deadline, List<String> names) throws SQLException {
+        if (names.isEmpty()) {
+            return;
+        }
+        Rows columns = query(deadline, TIME_COLUMNS,
+                names.stream().map(Values::quote).collect(Collectors.joining(",", "[", "]")));
+        for (int i = 0; i < columns.size(); i++) {
+            String table = (String) columns.get(i)[0];
+            String column = (String) columns.get(i)[1];
+            String search = "SELECT 1 FROM (SELECT " + Sql.quote(column) + " AS v FROM " + Sql.quote(table)
+                    + " NOT INDEXED LIMIT " + ROWS_EXAMINED + ") WHERE v NOT NULL AND v NOT REGEXP ? LIMIT 1";
+            if (query(deadline, search, "^(" + CompatibleValues.READABLE + ")$").size() > 0) {
+                throw new SQLDataException(table + "." + column + " has times that are not in the encoding of "
+                        + "compatibility=postgresql" + CompatibleValues.ADVICE, "22007");
+            }
+        }
+        names.forEach(name -> examinedNames.put(name, true));
+    }
+
+    /** It does not begin a transaction. */
+    private Rows query(Deadline deadline, String text, String parameter) throws SQLException {
+        Sql sql = Sql.split(text).get(0);
+        String body = "[[" + sql.json() + "," + Values.toJson(parameter) + "]]";
+        Reply reply = connection.execute(deadline, sql, body, false);
+        try {
+            reply.check();
+        } catch (Failure e) {
+            throw e.toSqlException();
+        }
+        return reply.last().takeRows();
+    }
+}

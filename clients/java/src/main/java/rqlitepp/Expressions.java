@@ -1,0 +1,224 @@
+package rqlitepp;
+
+import java.sql.SQLException;
+import java.sql.SQLFeatureNotSupportedException;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Set;
+import java.util.function.Function;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+
+/**
+ * Rewrites one statement for compatibility=postgresql. Pure.
+ *
+ * <p>The clock gets fractions and the JVM's zone. A comparison with a time fails for a value that would compare
+ * wrongly. If a parameter is an amount, arithmetic loses its binary error. Everything else stays as it is.
+ *
+ * <p>This is no parser. Within each pair of parentheses, every part has a letter for its kind, and patterns over those
+ * letters find the expressions whose neighbors show that they are complete:
+ * <pre>
+ * T D C  a timestamp, a date, a time of day     a  an amount         s  sum() or avg()    n  any other operand
+ * + *    additive and multiplicative operators  =  comparison or IN  B  BETWEEN           &amp;  AND
+ * k      what any expression can follow         S  what an assignment follows             e  END
+ * x      what binds its neighbors in another way
+ * </pre>
+ */
+final class Expressions {
+    private static final Pattern TOKEN = Pattern.compile("(?i)((?:\\d+\\.?\\d*|\\.\\d+)(?:e[-+]?\\d+)?+(?!\\w)|x'\\w*'"
+            + "|<<|>>|->>?|[<>=!]++)|" + Sql.TOKEN.pattern(), Pattern.DOTALL);
+    private static final Pattern ARITHMETIC =
+            Pattern.compile("(?<=^|[kS=B&])(\\+?[nas](?:[+*]\\+?[nas])++|s)(?![x+*])");
+    private static final Pattern COMPARISON =
+            Pattern.compile("(?<=^|[k&])[nasTDC](k?=|k?B[nasTDC]&)[nasTDC](?![x+*=])");
+    private static final Pattern TIME_ARITHMETIC = Pattern.compile("[TDC][+*]|[+*][TDC]");
+    private static final String CLOCK = " rtrim(rtrim(strftime('%s%%H:%%M:%%f', %s), '0'), '.')";
+    private static final Map<String, Character> FUNCTIONS =
+            Map.of("DATETIME", 'T', "DATE", 'D', "SUM", 's', "AVG", 's');
+    private static final Map<Character, String> ENCODINGS =
+            Map.of('T', CompatibleValues.TIMESTAMP, 'D', CompatibleValues.DATE, 'C', CompatibleValues.TIME);
+
+    final String text;
+    /** Those of its words that may name a table, if the statement has a time. */
+    final Set<String> names = new HashSet<>();
+
+    private final String sql;
+    private final Matcher token;
+    private final String parameterKinds;
+    private final int offsetSeconds;
+    private final Map<String, Integer> numbersOfNames = new HashMap<>();
+    private int parameterCount;
+    private int position;
+    private boolean hasTime;
+    private boolean isChanged;
+
+    /**
+     * Each text begins with the white space and the comments before it.
+     *
+     * @param plain without corrections, so that the copies of nested expressions do not multiply
+     * @param size SQL for the magnitude that its binary error is proportional to
+     */
+    private record Part(char kind, String text, String plain, String size) {
+        Part(char kind, String text, String plain) {
+            this(kind, text, plain, kind == '+' ? "+" : kind == '*' ? plain : " abs(1.0 * " + plain + ")");
+        }
+    }
+
+    /** The offset is that of the JVM's zone. */
+    Expressions(String sql, String parameterKinds, int offsetSeconds) throws SQLException {
+        this.sql = sql;
+        this.parameterKinds = parameterKinds;
+        this.offsetSeconds = offsetSeconds;
+        token = TOKEN.matcher(sql);
+        String rewritten = readGroup("", "").text() + sql.substring(position);
+        text = isChanged ? rewritten : sql;
+        if (!hasTime) {
+            names.clear();
+        }
+    }
+
+    /** Reads up to and including the closing parenthesis. `head` is the word before the opening one. */
+    private Part readGroup(String head, String opening) throws SQLException {
+        List<Part> parts = new ArrayList<>();
+        String previous = "";
+        String closing = "";
+        boolean assigns = false;
+        while (closing.isEmpty() && token.find()) {
+            if (token.group(1) == null && token.group(2) == null) { // a comment
+                continue;
+            }
+            String space = sql.substring(position, token.start());
+            String word = token.group().toUpperCase(Locale.ROOT);
+            position = token.end();
+            assigns = word.equals("SET") || assigns && !word.equals("WHERE") && !word.equals("RETURNING");
+            if (head.equals("CAST") && previous.equals("AS") && word.matches("DATE|(DATE)?TIME.*")) {
+                throw refusal("a cast to " + word, "SQLite would keep only the first number");
+            } else if (word.equals(")")) {
+                closing = space + word;
+            } else {
+                add(parts, previous, word, word.equals("(") ? readGroup(previous, space + word)
+                        : single(space, previous.equals(".") ? "" : word, assigns));
+            }
+            previous = word;
+        }
+        String kinds = join(parts, part -> String.valueOf(part.kind()));
+        if (TIME_ARITHMETIC.matcher(kinds).find()) {
+            throw refusal("arithmetic on a time", "calculate in Java, or use datetime() or date()");
+        }
+        boolean isTime = kinds.matches(head.equals("IN") ? "([TDC])(?:k\\1)*+" : "[TDC]");
+        parts = replace(replace(parts, ARITHMETIC, this::calculated), COMPARISON, this::guarded);
+        String text = opening + join(parts, Part::text) + closing;
+        String plain = opening + join(parts, Part::plain) + closing;
+        return parts.size() == 1 && !isTime ? new Part('n', text, plain, "(" + parts.get(0).size() + ")")
+                : new Part(isTime ? kinds.charAt(0) : 'n', text, plain);
+    }
+
+    /** A qualified name and a call are one part. */
+    private void add(List<Part> parts, String previous, String word, Part next) {
+        Part part = next;
+        boolean continues = word.equals("(") || word.equals(".") || previous.equals(".");
+        if (continues && !parts.isEmpty() && parts.get(parts.size() - 1).kind() == 'n') {
+            Part name = parts.remove(parts.size() - 1);
+            part = new Part(word.equals("(") ? FUNCTIONS.getOrDefault(previous, 'n') : 'n', name.text() + next.text(),
+                    name.plain() + next.plain());
+        }
+        hasTime |= ENCODINGS.containsKey(part.kind());
+        parts.add(part);
+    }
+
+    /** The current token. */
+    private Part single(String space, String word, boolean assigns) {
+        String text = token.group();
+        char kind = switch (word) {
+            case "CURRENT_TIMESTAMP" -> 'T';
+            case "CURRENT_DATE" -> 'D';
+            case "CURRENT_TIME" -> 'C';
+            case "+", "-" -> '+';
+            case "*", "/" -> '*';
+            case "=", "==", "<>", "!=", "<", "<=", ">", ">=", "IN" -> '=';
+            case "BETWEEN" -> 'B';
+            case "AND" -> '&';
+            case "END" -> 'e';
+            case "SET", "," -> assigns ? 'S' : 'k';
+            case "SELECT", "DISTINCT", "ALL", "FROM", "ON", "WHERE", "BY", "HAVING", "VALUES", "RETURNING", "CASE",
+                    "WHEN", "THEN", "ELSE", "OR", "NOT" -> 'k';
+            case "%", "|", "&", "~", "<<", ">>", "->", "->>", "COLLATE", "OVER", "FILTER" -> 'x';
+            default -> 'n';
+        };
+        if (ENCODINGS.containsKey(kind)) {
+            isChanged = true;
+            String now = kind == 'T' ? "'now'" : "'now', '" + offsetSeconds + " seconds'";
+            text = kind == 'D' ? " date(" + now + ")" : CLOCK.formatted(kind == 'T' ? "%Y-%m-%d " : "", now);
+        } else if (Sql.isParameter(text)) { // a copy must have the same number
+            int number = text.matches("\\?\\d{1,6}") ? Integer.parseInt(text.substring(1))
+                    : numbersOfNames.getOrDefault(text, parameterCount + 1);
+            parameterCount = Math.max(parameterCount, number);
+            numbersOfNames.put(text.equals("?") ? "" : text, number);
+            kind = number >= 1 && number <= parameterKinds.length() ? parameterKinds.charAt(number - 1) : 'n';
+            text = "?" + number + " ";
+        } else if (kind == 'n') {
+            names.add(Sql.unquote(text));
+        }
+        return new Part(kind, space + text, space + text);
+    }
+
+    /**
+     * Rounds to the 15th digit of the operands, but only if that moves the result by no more than their binary error.
+     * Integers, quotients such as a third, and results that really have more digits therefore stay as they are.
+     */
+    private Part calculated(List<Part> parts) {
+        String text = join(parts, Part::text);
+        String plain = join(parts, Part::plain);
+        String size = join(parts, Part::size);
+        if (parameterKinds.contains("a")) {
+            isChanged = true;
+            String rounded = "round(" + plain + ", 14 - floor(log10(" + size + ")))";
+            text = " iif(typeof(" + plain + ") = 'real' AND abs(" + plain + " - " + rounded + ") <= 4e-16 * (" + size
+                    + "), " + rounded + ", " + text + ")";
+        }
+        return new Part('n', text, plain, size);
+    }
+
+    /** The comparison itself stays, so that an index still applies. */
+    private Part guarded(List<Part> parts) {
+        char kind = parts.stream().map(Part::kind).filter(ENCODINGS::containsKey).findFirst().orElse('n');
+        StringBuilder guards = new StringBuilder();
+        for (Part part : kind == 'n' ? List.<Part>of() : parts) {
+            if (part.kind() != kind && "nasTDC".indexOf(part.kind()) >= 0) {
+                isChanged = true;
+                String problem = part.plain().strip() + " is compared with a time, but has a value of another kind or "
+                        + "encoding" + CompatibleValues.ADVICE;
+                guards.append("iif(" + part.plain() + " IS NULL OR " + part.plain() + " REGEXP '^" + ENCODINGS.get(kind)
+                        + "$', 1, raise_error('" + problem.replace("'", "''") + "')) AND ");
+            }
+        }
+        String text = join(parts, Part::text);
+        return new Part('n', guards.isEmpty() ? text : " (" + guards + text + ")", join(parts, Part::plain));
+    }
+
+    private static List<Part> replace(List<Part> parts, Pattern pattern, Function<List<Part>, Part> merge) {
+        List<Part> result = new ArrayList<>();
+        int end = 0;
+        for (Matcher match = pattern.matcher(join(parts, part -> String.valueOf(part.kind()))); match.find();) {
+            result.addAll(parts.subList(end, match.start()));
+            end = match.end();
+            result.add(merge.apply(parts.subList(match.start(), end)));
+        }
+        result.addAll(parts.subList(end, parts.size()));
+        return result;
+    }
+
+    private static String join(List<Part> parts, Function<Part, String> field) {
+        return parts.stream().map(field).collect(Collectors.joining());
+    }
+
+    private static SQLException refusal(String construct, String advice) {
+        return new SQLFeatureNotSupportedException(
+                construct + " is not supported with compatibility=postgresql; " + advice, "HYC00");
+    }
+}
