@@ -24,7 +24,8 @@ import java.util.regex.Pattern;
 /** A parsed URL. No error repeats the URL, which may contain a password. */
 final class Settings {
     static final List<String> OPTIONS = List.of("user", "password", "failover_timeout", "statement_timeout", "level",
-            "replay", "transaction_mode", "foreign_keys", "single_connection", "compatibility", "ca", "cert", "key");
+            "replay", "transaction_mode", "foreign_keys", "foreign_keys_after_script", "single_connection",
+            "compatibility", "ca", "cert", "key");
 
     private static final Pattern URL = Pattern.compile(
             "(?i:jdbc:rqlite(s?))://(?:([^/?#]*)@)?([^/?#@]+)(?:/([^/?#@]*)/?)?(?:\\?([^#]*))?");
@@ -49,6 +50,7 @@ final class Settings {
     final boolean replay;
     /** Null: as the database has it. */
     final Boolean foreignKeys;
+    final String foreignKeysAfterScript;
     final boolean singleConnection;
     final boolean meansPostgresql;
     final Set<String> unknownProperties = new TreeSet<>();
@@ -88,6 +90,7 @@ final class Settings {
         }
         replay = isOn("replay");
         foreignKeys = options.containsKey("foreign_keys") ? isOn("foreign_keys") : null;
+        foreignKeysAfterScript = choice("foreign_keys_after_script", "guard", "keep", "restore");
         singleConnection = options.containsKey("single_connection") && isOn("single_connection");
         meansPostgresql = !choice("compatibility", "sqlite", "postgresql", "postgres").equals("sqlite");
         unknownProperties.addAll(properties.stringPropertyNames());
