@@ -164,6 +164,68 @@ def test_locking_clauses_are_those_of_postgresql():
         assert str(query.compile(engine)) == str(query.compile(dialect=postgresql.dialect()))
 
 
+def locking_queries():
+    """Queries for the account "child", each with a target of `of=` and the names that must follow OF."""
+    table, parent = Account.__table__, orm.aliased(Account, name="parent")
+    child = sa.select(Account.id).where(Account.name == "child")
+    joined = child.join(parent, parent.id == Account.referrer)
+    anonymous, cte = sa.select(Account.id).cte(), sa.select(Account.id).cte("Some IDs")
+    recursive = child.cte("tree", recursive=True)
+    recursive = recursive.union(sa.select(recursive.c.id))
+    sources = {
+        '"Some IDs"': cte,
+        "anon_1": anonymous,
+        "again": cte.alias("again"),
+        "tree": recursive,
+        "inner_ids": sa.select(Account.id).subquery("inner_ids"),
+        "both_ids": sa.union(child, child).subquery("both_ids"),
+        "raw": sa.text("SELECT id FROM accounts").columns(Account.id).subquery("raw"),
+        "twin": table.alias("twin"),
+    }
+    for name, source in sources.items():
+        query = child.join(source, source.c.id == Account.id)
+        yield from ((query, of, name) for of in (source, source.c.id, [source, source.c.id]))
+        yield query, [Account, source], f"accounts, {name}"
+    mapped = orm.aliased(Account, sa.select(Account).cte("mapped"))
+    yield from ((child.join(mapped, mapped.id == Account.id), of, "mapped") for of in (mapped, mapped.id))
+    for of in table, table.c.id, Account.id.label("a"), Account.id + 1, sa.text("accounts"), sa.table("accounts"):
+        yield joined, of, "accounts"
+    for of in (
+        sa.join(Account, parent, parent.id == Account.referrer),
+        orm.Bundle("pair", Account.id, parent.id),
+        (Account, sa.text("parent")),
+        [Account, sa.literal_column("parent")],
+    ):
+        yield joined, of, "accounts, parent"
+    # A target without a known name must not go unlocked because another target has one.
+    numbers = sa.values(sa.column("n", sa.Integer), name="numbers").data([(1,)])
+    for of in sa.text("accounts, parent"), sa.column("id"), sa.func.random(), child.scalar_subquery(), numbers:
+        yield from ((joined, each, "") for each in (of, [parent, of]))
+    yield joined, [], ""
+
+
+def is_locked(engine, name):
+    with engine.begin() as connection:
+        return not connection.execute(named(name).with_for_update(skip_locked=True)).all()
+
+
+def test_every_target_of_a_locking_clause_is_accepted_and_locked():
+    add(name="parent")
+    add(name="child", referrer=shop.rows("SELECT id FROM accounts WHERE name = 'parent'")[0][0])
+    (child,) = shop.rows("SELECT id FROM accounts WHERE name = 'child'")
+    engines = engine, sa.create_engine(engine.url.update_query_dict({"compatibility": "postgresql"}))
+    for has_row_locks, each in itertools.product((True, False), engines):
+        with each.execution_options(isolation_level="AUTOCOMMIT").connect() as connection:
+            connection.exec_driver_sql(f"PRAGMA row_locks={has_row_locks}")
+        for query, of, names in locking_queries():
+            query = query.with_for_update(of=of)
+            assert str(query.compile(each)).endswith(f" FOR UPDATE{names and ' OF '}{names}"), str(query.compile(each))
+            with each.begin() as holder:
+                assert holder.scalars(query).all() == child
+                if has_row_locks and names in ("accounts", "accounts, parent", ""):  # the others take the write lock
+                    assert (is_locked(each, "child"), is_locked(each, "parent")) == (True, names != "accounts"), of
+
+
 def test_a_transaction_survives_the_leader():
     with orm.Session(engine) as session, session.begin():
         session.add(Account(name="failover 1"))

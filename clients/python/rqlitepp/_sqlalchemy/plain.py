@@ -5,7 +5,7 @@ import logging
 from datetime import datetime
 from typing import Any
 
-from sqlalchemy import types
+from sqlalchemy import AliasedReturnsRows, Join, TableClause, TextClause, types
 from sqlalchemy.dialects.sqlite.base import DATETIME, SQLiteCompiler, SQLiteDialect
 from sqlalchemy.sql import operators
 
@@ -31,10 +31,21 @@ class LockingCompiler(SQLiteCompiler):
     def for_update_clause(self, select: Any, **options: Any) -> str:
         lock = select._for_update_arg
         exclusive, shared = ("NO KEY UPDATE", "KEY SHARE") if lock.key_share else ("UPDATE", "SHARE")
-        sources = (source for target in lock.of or () for source in target._from_objects if source.named_with_column)
-        names = ", ".join(dict.fromkeys(self.process(source, ashint=True, use_schema=False) for source in sources))
+        found = dict.fromkeys(name for target in lock.of or () for name in self._locked_names(target))
+        names = "" if "" in found else ", ".join(found)  # without OF, the rows of all tables are locked
         wait = " NOWAIT" if lock.nowait else " SKIP LOCKED" if lock.skip_locked else ""
         return f" FOR {shared if lock.read else exclusive}{names and ' OF '}{names}{wait}"
+
+    def _locked_names(self, target: Any) -> list[str]:
+        """The FROM items that a target of `of=` refers to. An empty string stands for one whose name is unknown."""
+        if isinstance(target, TableClause):
+            return [self.visit_table(target, ashint=True, use_schema=False)]
+        if isinstance(target, AliasedReturnsRows):  # also a CTE, which has no visitor for its name alone
+            return [self.visit_alias(target, ashint=True)]
+        if isinstance(target, TextClause) or getattr(target, "is_literal", False):
+            return [text if (text := str(target)).isidentifier() else ""]
+        sources = [one for one in target._from_objects if one is not target and not isinstance(one, Join)]
+        return [name for source in sources for name in self._locked_names(source)] or [""]
 
 
 class Compiler(LockingCompiler):
@@ -51,9 +62,9 @@ class Compiler(LockingCompiler):
         _check_arithmetic(binary.operator, binary.left, binary.right)
         return super().visit_binary(binary, *arguments, **options)
 
-    def visit_expression_clauselist(self, chain: Any, **options: Any) -> Any:
-        _check_arithmetic(chain.operator, *chain.clauses)
-        return super().visit_expression_clauselist(chain, **options)
+    def visit_expression_clauselist(self, clauselist: Any, **options: Any) -> Any:
+        _check_arithmetic(clauselist.operator, *clauselist.clauses)
+        return super().visit_expression_clauselist(clauselist, **options)
 
     def visit_cast(self, cast: Any, **options: Any) -> Any:
         if _is_temporal(cast):
@@ -63,7 +74,7 @@ class Compiler(LockingCompiler):
 
 class _DateTime(DATETIME):
     def bind_processor(self, dialect: Any) -> Any:
-        encode = super().bind_processor(dialect)
+        encode: Any = super().bind_processor(dialect)
 
         def check_and_encode(value: Any) -> Any:
             if isinstance(value, datetime) and value.utcoffset():
