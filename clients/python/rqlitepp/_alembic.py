@@ -141,6 +141,8 @@ _transactions: weakref.WeakKeyDictionary[Any, _Transactions] = weakref.WeakKeyDi
 class RqliteImpl(SQLiteImpl):
     """For a live connection. With --sql, the stored definitions are unknown, and SQLiteImpl is used."""
 
+    connection: sa.Connection
+
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
         if self.connection not in _transactions:
@@ -324,6 +326,6 @@ def _run_migrations(context: Any, **options: Any) -> None:
         _original_run_migrations(context, **options)
 
 
-DefaultImpl.get_by_dialect = staticmethod(_get_by_dialect)
-BatchOperationsImpl.flush = _flush
-MigrationContext.run_migrations = _run_migrations
+DefaultImpl.get_by_dialect = staticmethod(_get_by_dialect)  # type: ignore[method-assign]
+BatchOperationsImpl.flush = _flush  # type: ignore[method-assign, assignment]
+MigrationContext.run_migrations = _run_migrations  # type: ignore[method-assign, assignment]

@@ -79,6 +79,7 @@ class BatchRebuild:
         for kind, arguments, options in operations:
             getattr(applier, kind)(*arguments, **options)
         applier._transfer_elements_to_new_table()
+        assert applier.new_table is not None
         planned = Table(str(sa.schema.CreateTable(applier.new_table).compile(dialect=self._dialect)))
         added = {folded(applier.columns[name].name) for name, how in applier.column_transfers.items() if not how}
         self._drop_columns(planned, added)
@@ -121,7 +122,7 @@ class BatchRebuild:
             if constraint.keyword == "REFERENCES":
                 table, parent = self._batch.table_name, constraint.parent[0]
                 found = [query(self._driver, _PARENT_COLUMN, table, parent, key)[0] for key in constraint.columns]
-                named = sa.ForeignKeyConstraint(names, [".".join(row) for row in found])
+                named: sa.Constraint = sa.ForeignKeyConstraint(names, [".".join(row) for row in found])
             else:
                 named = (sa.UniqueConstraint if constraint.keyword == "UNIQUE" else sa.PrimaryKeyConstraint)(*names)
             metadata = sa.MetaData(naming_convention=self._batch.naming_convention)

@@ -9,7 +9,7 @@ import dataclasses
 import logging
 import re
 from collections.abc import Iterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import sqlalchemy as sa
 from alembic.ddl.sqlite import SQLiteImpl
@@ -23,10 +23,15 @@ from ._sqlalchemy import ddl
 from ._sqlalchemy.ddl_values import as_written, conversion, default_sql, kind_of
 from ._sqlalchemy.kinds import ADDRESSES, of_type, refuse
 
+if TYPE_CHECKING:
+    from ._alembic import RqliteImpl as _Base
+else:
+    _Base = SQLiteImpl
+
 _DEPENDS_ON_ENCODING = re.compile(r"(?i)'|(lower|upper|length|trim|substr) ?\(")
 
 
-class CompatibleImpl(SQLiteImpl):
+class CompatibleImpl(_Base):
     """It precedes RqliteImpl among the bases of the implementation."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
@@ -301,7 +306,7 @@ class CompatibleImpl(SQLiteImpl):
         return table
 
     def _compiler(self) -> Any:
-        return self.dialect.ddl_compiler(self.dialect, None)
+        return self.dialect.ddl_compiler(self.dialect, None)  # type: ignore[arg-type]  # it needs no statement
 
     def _alter(self, table_name: str, change: str) -> None:
         self.connection.exec_driver_sql(f"ALTER TABLE {quoted(table_name)} {change}")

@@ -80,7 +80,7 @@ class Spool:
         end = _find_outside_strings(text, b"]]", 0)
         cut = end if end >= 0 else _find_outside_strings(text, b"],[", len(text) // 2)
         if cut >= 0:
-            self._batches.append(self._store(b"[%b]" % self._pending[: cut + 1]))
+            self._batches.append(self._store(b"[%b]" % self._pending[: cut + 1]))  # type: ignore[str-format]
             del self._pending[: cut + 2]
         return end >= 0
 

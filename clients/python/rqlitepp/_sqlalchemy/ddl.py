@@ -10,7 +10,7 @@ import functools
 import logging
 import re
 from types import SimpleNamespace
-from typing import Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import sqlalchemy as sa
 from sqlalchemy.dialects import postgresql
@@ -21,6 +21,9 @@ from .._statement import _TOKEN, _tokens
 from .ddl_values import POSTGRESQL, as_written, default_sql, kind_of
 from .kinds import ADDRESSES, of_type, refuse
 from .values import quote
+
+if TYPE_CHECKING:
+    from ..sqlalchemy import Dialect
 
 _logger = logging.getLogger("rqlitepp")
 
@@ -43,6 +46,8 @@ _NULLS = re.compile(f"(?i: NULLS (FIRST|LAST))|{_TOKEN.pattern}", _TOKEN.flags)
 
 
 class TypeCompiler(SQLiteTypeCompiler):
+    dialect: "Dialect"
+
     def process(self, type_: Any, **options: Any) -> Any:
         if self.dialect.means_postgresql:
             resolved = _resolved(self.dialect, type_)
@@ -50,13 +55,15 @@ class TypeCompiler(SQLiteTypeCompiler):
                 return _TYPES[resolved.__visit_name__]
         return super().process(type_, **options)
 
-    def visit_unsupported_compilation(self, element: Any, error: Exception, **options: Any) -> Any:
+    def visit_unsupported_compilation(self, element: Any, err: Exception, **options: Any) -> NoReturn:
         if self.dialect.means_postgresql:
             refuse(f"the column type {element.__visit_name__}", 'choose another with with_variant(..., "sqlite")')
-        return super().visit_unsupported_compilation(element, error, **options)
+        super().visit_unsupported_compilation(element, err, **options)
 
 
 class RqliteDDLCompiler(SQLiteDDLCompiler):
+    dialect: "Dialect"
+
     @functools.cached_property
     def constraint_names(self) -> set[str]:
         """The folded names that are taken in the table."""
@@ -128,13 +135,13 @@ class RqliteDDLCompiler(SQLiteDDLCompiler):
             is_generated = is_rowid and not key.foreign_keys
         return " AUTOINCREMENT)".join(text.rsplit(")", 1)) if is_generated else text
 
-    def process(self, element: Any, **options: Any) -> Any:
-        if not self.dialect.means_postgresql or not isinstance(element, sa.Constraint):
-            return super().process(element, **options)
-        if element._type_bound and not exists_in_postgresql(element):
+    def process(self, obj: Any, **options: Any) -> Any:
+        if not self.dialect.means_postgresql or not isinstance(obj, sa.Constraint):
+            return super().process(obj, **options)
+        if obj._type_bound and not exists_in_postgresql(obj):
             return None
-        table = getattr(element.parent, "table", element.parent)
-        constraint = self.constraint(element, table.name, [column.name for column in table.columns])
+        table = getattr(obj.parent, "table", obj.parent)
+        constraint = self.constraint(obj, table.name, [column.name for column in table.columns])
         return constraint and constraint.text
 
     def constraint(self, element: Any, table: str, columns: list[str]) -> Constraint | None:

@@ -56,7 +56,8 @@ def kind_of(type_name: str) -> str:
 
 def as_written(default: Any) -> str:
     """The SQL that PostgreSQL would get for a server default."""
-    return str(POSTGRESQL.ddl_compiler(POSTGRESQL, None).render_default_string(default))
+    compiler = POSTGRESQL.ddl_compiler(POSTGRESQL, None)  # type: ignore[arg-type]  # it needs no statement
+    return str(compiler.render_default_string(default))
 
 
 def default_sql(written: str, type_name: str) -> str | None:

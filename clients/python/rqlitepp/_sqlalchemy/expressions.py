@@ -1,6 +1,7 @@
 """The layer of the compiler that gives calls, operators and casts PostgreSQL's meaning, or refuses them."""
 
 import re
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
@@ -31,7 +32,7 @@ _TIME_COMPARISONS = {
     "is not": "({0} IS NOT {long} AND {0} IS NOT {short})",
 }
 _UNTYPED_ADVICE = "use a timedelta for an interval, and type_coerce() for other raw SQL"
-_TRANSLATED = operators.custom_op("translated")
+_TRANSLATED: operators.custom_op[Any] = operators.custom_op("translated")
 
 
 def _is_column(element: Any) -> bool:
@@ -67,6 +68,8 @@ def _encode_list(kind: str, items: list[Any]) -> list[Any]:
 
 
 class ExpressionCompiler(ParameterCompiler):
+    ordering: Callable[..., str]  # the next layer defines it
+
     def operand(self, element: Any, options: Options, kind: str = "unknown") -> str:
         """SQL that needs no further parentheses, converted to the kind if both kinds are known."""
         options = {**options, "add_to_result_map": None, "within_columns_clause": False}
@@ -98,35 +101,35 @@ class ExpressionCompiler(ParameterCompiler):
             sql = casts.convert(sql, "unknown", kind)
         return casts.restrict(sql, cast.type)
 
-    def visit_case(self, case: Any, **options: Any) -> str:
-        kind, parts = _common_kind("CASE", *analysis.case_results(case)), []
+    def visit_case(self, clause: Any, **options: Any) -> str:
+        kind, parts = _common_kind("CASE", *analysis.case_results(clause)), []
         tested = "unknown"
-        if case.value is not None:
-            tested = _common_kind("CASE", case.value, *(test for test, _ in case.whens))
-            parts.append(self.operand(case.value, options, tested))
-        for test, result in case.whens:
+        if clause.value is not None:
+            tested = _common_kind("CASE", clause.value, *(test for test, _ in clause.whens))
+            parts.append(self.operand(clause.value, options, tested))
+        for test, result in clause.whens:
             parts.append(f"WHEN {self.operand(test, options, tested)} THEN {self.operand(result, options, kind)}")
-        if case.else_ is not None:
-            parts.append(f"ELSE {self.operand(case.else_, options, kind)}")
+        if clause.else_ is not None:
+            parts.append(f"ELSE {self.operand(clause.else_, options, kind)}")
         return f"CASE {' '.join(parts)} END"
 
-    def visit_function(self, function: Any, add_to_result_map: Any = None, **options: Any) -> str:
-        name, arguments = function.name.lower(), list(function.clauses)
+    def visit_function(self, func: Any, add_to_result_map: Any = None, **options: Any) -> str:
+        name, arguments = func.name.lower(), list(func.clauses)
         clauses = {"d": "", "o": options.pop("aggregate_order", ""), "w": options.pop("window", "")}
         if add_to_result_map:
-            add_to_result_map(function.name, function.name, (function.name, function), function.type)
+            add_to_result_map(func.name, func.name, (func.name, func), func.type)
         if arguments and unwrap(arguments[-1]).__visit_name__ == "aggregate_order_by":
             ordered = unwrap(arguments[-1])
             arguments[-1], clauses["o"] = ordered.target, self.ordering([ordered.order_by], options)
         if arguments and (distinct := analysis.distinct_operand(unwrap(arguments[0]))) is not None:
             arguments[0], clauses["d"] = distinct, "DISTINCT "
             casts.require_order(kind_of(distinct))
-        if (distinct := analysis.distinct_operand(function)) is not None:
+        if (distinct := analysis.distinct_operand(func)) is not None:
             return "DISTINCT " + self._compared(distinct, kind_of(distinct), options)
-        if function.packagenames == ("sqlite",) or signatures.SQLITE_FUNCTIONS.fullmatch(name):
+        if func.packagenames == ("sqlite",) or signatures.SQLITE_FUNCTIONS.fullmatch(name):
             listed = ", ".join(self.operand(argument, options) for argument in arguments)
             return "{0}({d}{1}{o}){w}".format(self.preparer.quote(name), listed, **clauses)
-        name = ".".join([*function.packagenames, name]).removeprefix("pg_catalog.")
+        name = ".".join([*func.packagenames, name]).removeprefix("pg_catalog.")
         return self._call(name, arguments, clauses, options)
 
     def _call(self, name: str, arguments: list[Any], clauses: dict[str, str], options: Options) -> str:
@@ -159,8 +162,8 @@ class ExpressionCompiler(ParameterCompiler):
             return f"substr({sql}, 1, 1)"
         return casts.rank(common, sql) if parameter == "ranked" else sql
 
-    def visit_extract(self, element: Any, **options: Any) -> Any:
-        return self.process(analysis.rewrite(element), **{**options, "add_to_result_map": None})
+    def visit_extract(self, extract: Any, **options: Any) -> Any:
+        return self.process(analysis.rewrite(extract), **{**options, "add_to_result_map": None})
 
     def _visit_as_call(self, element: Any, operator: Any, **options: Any) -> Any:
         return self.visit_extract(element, **options)
@@ -168,26 +171,26 @@ class ExpressionCompiler(ParameterCompiler):
     visit_neg_unary_operator = visit_concat_op_expression_clauselist = _visit_as_call
     visit_add_expression_clauselist = visit_mul_expression_clauselist = _visit_as_call
 
-    def visit_binary(self, binary: Any, override_operator: Any = None, **options: Any) -> Any:
+    def visit_binary(self, binary: Any, override_operator: Any = None, *arguments: Any, **options: Any) -> Any:
         """The base class records which tables are joined, and then calls visit_custom_op_binary()."""
         if binary.operator is operators.function_as_comparison_op:
-            return super().visit_binary(binary, **options)
-        return super().visit_binary(binary, _TRANSLATED, **options)
+            return super().visit_binary(binary, None, *arguments, **options)
+        return super().visit_binary(binary, _TRANSLATED, *arguments, **options)
 
-    def visit_custom_op_binary(self, binary: Any, operator: Any, **options: Any) -> Any:
-        name, left, right = analysis.operator_name(binary.operator), binary.left, binary.right
+    def visit_custom_op_binary(self, element: Any, operator: Any, **options: Any) -> Any:
+        name, left, right = analysis.operator_name(element.operator), element.left, element.right
         negation = "NOT " if name.startswith("not") else ""
         if isinstance(unwrap(right), sa.CollectionAggregate):
             kinds.refuse("ANY or ALL", "use in_() or not_in()")
         if like := _LIKE.fullmatch(name):
-            return self._like(binary, negation, bool(like[2]), _AFFIXES[like[3]], options)
+            return self._like(element, negation, bool(like[2]), _AFFIXES[like[3]], options)
         if name in ("in_op", "not_in_op"):
             return self._in(left, negation, right, options)
         if name in ("between_op", "not_between_op"):
             bounds = list(unwrap(right).clauses)
             ranges = (
                 f"{self._compare(left, '>=', low, options)} AND {self._compare(left, '<=', high, options)}"
-                for low, high in ([bounds, bounds[::-1]] if binary.modifiers.get("symmetric") else [bounds])
+                for low, high in ([bounds, bounds[::-1]] if element.modifiers.get("symmetric") else [bounds])
             )
             return f"{negation}({' OR '.join(ranges)})"
         if name == "collate":
@@ -195,7 +198,7 @@ class ExpressionCompiler(ParameterCompiler):
             return f"{self.operand(left, options)} COLLATE {collation}"
         if name in _MIRRORED and (name not in ("=", "!=") or kind_of(left) not in kinds.JSON):
             return self._compare(left, name, right, options)
-        return self._visit_as_call(binary, operator, **options)
+        return self._visit_as_call(element, operator, **options)
 
     def _compare(self, left: Any, sign: str, right: Any, options: Options) -> str:
         """Leaves a column as it is where possible, so that its index applies."""

@@ -31,14 +31,14 @@ class ParameterCompiler(LockingCompiler):
         self._constants: dict[str, Any] = dict(constants or {})
         self._derived: dict[str, tuple[str, values.Processor]] = {}
         self._arguments = (dialect, statement, *arguments), options
-        self._variants = LRUCache(_VARIANTS_MAX)
+        self._variants: LRUCache[str, ParameterCompiler] = LRUCache(_VARIANTS_MAX)
         super().__init__(dialect, statement, *arguments, **options)
         self._own_variant = repr(self._constants)  # the application can change a document later
         for bind, name in self.bind_names.items():
             if bind.type._isnull:
                 self._bind_processors.setdefault(name, values.encode_untyped)
             elif bind._is_crud and kinds.of_type(bind.type) in ("integer", "numeric", "text"):
-                self._bind_processors[name] = self._fitting_encoder(bind.type)
+                self._bind_processors[name] = self._fitting_encoder(bind.type)  # type: ignore[assignment]
 
     def _encoder(self, type_: Any) -> values.Processor:
         return type_._cached_bind_processor(self.dialect) or (values.encode_untyped if type_._isnull else lambda x: x)
@@ -127,11 +127,11 @@ class ParameterCompiler(LockingCompiler):
         sql: str = self.render_literal_bindparam(bind, render_literal_value=value)
         return f"({sql})" if bind.expanding else sql
 
-    def visit_bindparam(self, bind: Any, inlines_values: bool = False, **options: Any) -> Any:
+    def visit_bindparam(self, bindparam: Any, *arguments: Any, inlines_values: bool = False, **options: Any) -> Any:
         """Unlike literal_binds, inlines_values is safe in a cached statement."""
         if inlines_values:
-            return self._inline(bind, self.constant(bind, "a parameter", False, options))
-        return super().visit_bindparam(bind, **options)
+            return self._inline(bindparam, self.constant(bindparam, "a parameter", False, options))
+        return super().visit_bindparam(bindparam, *arguments, **options)
 
     def construct_params(self, *arguments: Any, **options: Any) -> Any:
         bound = super().construct_params(*arguments, **options)
@@ -146,14 +146,14 @@ class ParameterCompiler(LockingCompiler):
             type_ = sa.literal(value).type
         return super().render_literal_value(value, type_)
 
-    def _literal_execute_expanding_parameter(self, name: str, bind: Any, items: Any, **options: Any) -> Any:
+    def _literal_execute_expanding_parameter(self, name: str, parameter: Any, values: Any, **options: Any) -> Any:
         """Sends a long list as one parameter."""
-        if len(items or ()) <= _LIST_LENGTH_MAX or bind.literal_execute or not self.is_derivable(bind):
-            return super()._literal_execute_expanding_parameter(name, bind, items, **options)
-        is_tuple = bind.type._is_tuple_type
+        if len(values or ()) <= _LIST_LENGTH_MAX or parameter.literal_execute or not self.is_derivable(parameter):
+            return super()._literal_execute_expanding_parameter(name, parameter, values, **options)
+        is_tuple = parameter.type._is_tuple_type
         columns, selected = [], []
-        for position, type_ in enumerate(bind.type.types if is_tuple else [bind.type]):
-            column = list(map(self._encoder(type_), (row[position] for row in items) if is_tuple else items))
+        for position, type_ in enumerate(parameter.type.types if is_tuple else [parameter.type]):
+            column = list(map(self._encoder(type_), (row[position] for row in values) if is_tuple else values))
             sql = f"value ->> {position}" if is_tuple else "+value"  # without affinity, like a parameter
             selected.append(f"unhex({sql})" if any(isinstance(each, bytes | memoryview) for each in column) else sql)
             columns.append(column)
@@ -162,6 +162,6 @@ class ParameterCompiler(LockingCompiler):
         return [(name, packed)], f"SELECT {', '.join(selected)} FROM json_each({self.bindtemplate % {'name': name}})"
 
     def _process_parameters_for_postcompile(self, *arguments: Any, **options: Any) -> Any:
-        state = super()._process_parameters_for_postcompile(*arguments, **options)
+        state: Any = super()._process_parameters_for_postcompile(*arguments, **options)
         state.processors.update({name: str for name, each in state.parameters.items() if isinstance(each, _PackedList)})
         return state

@@ -53,7 +53,7 @@ def _result_type(element: Any, kind: str, declared: Any) -> Any:
     return values.RESULT_TYPES.get(kind, declared)
 
 
-class _Rendered(sa.ColumnElement):
+class _Rendered(sa.ColumnElement[Any]):
     __visit_name__ = "rendered"
 
     def __init__(self, sql: str) -> None:
@@ -78,22 +78,22 @@ class QueryCompiler(ExpressionCompiler):
             _require_equality(select._all_selected_columns)
         return super().get_select_precolumns(select, **options)
 
-    def visit_select(self, select: Any, **options: Any) -> Any:
+    def visit_select(self, select_stmt: Any, *arguments: Any, **options: Any) -> Any:
         options.pop("include_table", None)  # in RETURNING, a subquery would confuse columns of the same name
-        return super().visit_select(select, **options)
+        return super().visit_select(select_stmt, *arguments, **options)
 
-    def visit_compound_select(self, compound: Any, **options: Any) -> Any:
-        for given in zip(*map(analysis.kinds_of_columns, compound.selects), strict=False):
+    def visit_compound_select(self, cs: Any, *arguments: Any, **options: Any) -> Any:
+        for given in zip(*map(analysis.kinds_of_columns, cs.selects), strict=False):
             kind = kinds.common(given)
             if not kind or not all(casts.is_unchanged(each, kind) for each in given):
-                kinds.refuse(f"{compound.keyword.value} of {' and '.join(given)}", "add a cast")
-        if compound.keyword.value != "UNION ALL":
-            _require_equality(compound._all_selected_columns)
-        return super().visit_compound_select(compound, **options)
+                kinds.refuse(f"{cs.keyword.value} of {' and '.join(given)}", "add a cast")
+        if cs.keyword.value != "UNION ALL":
+            _require_equality(cs._all_selected_columns)
+        return super().visit_compound_select(cs, *arguments, **options)
 
-    def _row_limit_clause(self, select: Any, **options: Any) -> str:
+    def _row_limit_clause(self, cs: Any, **options: Any) -> str:
         """For SQLite, a negative number means no limit, and NULL is an error."""
-        if select._fetch_clause is not None and any(select._fetch_clause_options.values()):
+        if cs._fetch_clause is not None and any(cs._fetch_clause_options.values()):
             kinds.refuse("FETCH with ties or a percentage")
 
         def count(word: str, element: Any, default: int) -> str:
@@ -102,13 +102,13 @@ class QueryCompiler(ExpressionCompiler):
             sql, error = self.operand(element, options, "integer"), casts.fail(f"{word} must not be negative")
             return f" {word} iif({sql} < 0, {error}, coalesce({sql}, {default}))"
 
-        limit = select._limit_clause if select._fetch_clause is None else select._fetch_clause
-        return count("LIMIT", limit, -1) + count("OFFSET", select._offset_clause, 0)
+        limit = cs._limit_clause if cs._fetch_clause is None else cs._fetch_clause
+        return count("LIMIT", limit, -1) + count("OFFSET", cs._offset_clause, 0)
 
-    def visit_grouping(self, grouping: Any, **options: Any) -> Any:
+    def visit_grouping(self, grouping: Any, *arguments: Any, **options: Any) -> Any:
         """SQLite would take the first row of a scalar subquery."""
-        sql = super().visit_grouping(grouping, **options)
-        if not isinstance(grouping, sa.ScalarSelect) or len(grouping.element._all_selected_columns) != 1:
+        sql = super().visit_grouping(grouping, *arguments, **options)
+        if not isinstance(grouping, sa.ScalarSelect) or len(list(grouping.element._all_selected_columns)) != 1:
             return sql
         error = casts.fail("more than one row returned by a subquery used as an expression")
         return f"(WITH _rows(_value) AS {sql} SELECT iif(count(*) > 1, {error}, _value) FROM _rows)"
@@ -164,7 +164,7 @@ class QueryCompiler(ExpressionCompiler):
         return sql + (" NULLS FIRST" if direction == " DESC" else " NULLS LAST")
 
     def _resolve_label(self, key: Any) -> Any:
-        state = self.stack[-1].get("compile_state") if self.stack else None
+        state: Any = self.stack[-1].get("compile_state") if self.stack else None
         if state and key.__visit_name__ == "textual_label_reference":
             return state._label_resolve_dict[0].get(key.element, key)
         return key
@@ -173,7 +173,7 @@ class QueryCompiler(ExpressionCompiler):
         """An index provides the other order of NULLs for only one of its columns."""
         if not isinstance(value, sa.Column) or value.nullable or not self.stack:
             return False
-        state = self.stack[-1].get("compile_state")
+        state: Any = self.stack[-1].get("compile_state")
         sources = state._get_display_froms() if hasattr(state, "froms") else ()
         return any(value.table in set(_preserved_tables(source)) for source in sources)
 
@@ -184,13 +184,13 @@ class QueryCompiler(ExpressionCompiler):
             window.order_by = elements.ClauseList(_Rendered(self._sort_key(over.order_by, options)))
         return self._with_suffix(over.element, super().visit_over(window, **options), options)
 
-    def visit_funcfilter(self, filtered: Any, window: str = "", **options: Any) -> Any:
-        condition = self.process(filtered.criterion, **options)
-        return self._with_suffix(filtered.func, f" FILTER (WHERE {condition}){window}", options)
+    def visit_funcfilter(self, funcfilter: Any, window: str = "", **options: Any) -> Any:
+        condition = self.process(funcfilter.criterion, **options)
+        return self._with_suffix(funcfilter.func, f" FILTER (WHERE {condition}){window}", options)
 
-    def visit_aggregateorderby(self, ordered: Any, window: str = "", **options: Any) -> Any:
-        order = self.ordering([ordered.order_by], options)
-        return self._with_suffix(ordered.element, window, {**options, "aggregate_order": order})
+    def visit_aggregateorderby(self, aggregateorderby: Any, window: str = "", **options: Any) -> Any:
+        order = self.ordering([aggregateorderby.order_by], options)
+        return self._with_suffix(aggregateorderby.element, window, {**options, "aggregate_order": order})
 
     def _with_suffix(self, call: Any, suffix: str, options: Options) -> Any:
         """A template can enclose its aggregate in other calls, so it places the suffix. @compiles knows no suffix."""

@@ -185,7 +185,7 @@ class _Time(_Encoded, sqlite.TIME):
     pass
 
 
-class _Uuid(_Encoded, types.Uuid):
+class _Uuid(_Encoded, types.Uuid[Any]):
     pass
 
 
@@ -212,25 +212,25 @@ class _Number(_Encoded):
         return nullable(decode) if self.asdecimal else nullable(float)
 
 
-class _Numeric(_Number, types.Numeric):
+class _Numeric(_Number, types.Numeric[Any]):
     pass
 
 
-class _Float(_Number, types.Float):
+class _Float(_Number, types.Float[Any]):
     pass
 
 
-class StoredDecimal(types.TypeDecorator):
+class StoredDecimal(types.TypeDecorator[Any]):
     """Reads a column. Without the option, values were not rounded when they were stored, but when they were read."""
 
     impl = types.Numeric
     cache_ok = True
 
     def process_result_value(self, value: Any, dialect: Any) -> Any:
-        return value and Decimal(f"{value:.{self.impl.scale}f}")
+        return value and Decimal(f"{value:.{self.impl.scale}f}")  # type: ignore[misc]  # impl is an instance here
 
 
-class _Array(_Encoded, types.ARRAY):
+class _Array(_Encoded, types.ARRAY[Any]):
     def result_processor(self, dialect: Any, coltype: Any) -> Processor:
         return nullable(lambda _: kinds.refuse("a value of the type array", "declare the column as JSON"))
 

@@ -1,6 +1,6 @@
 """The compiler for compatibility=postgresql. This last layer adds USING, ON CONFLICT and casts of assigned values."""
 
-from typing import Any
+from typing import Any, cast
 
 import sqlalchemy as sa
 from sqlalchemy.sql import visitors
@@ -75,37 +75,42 @@ def _conflict_key(table: Any, name: str) -> list[Any]:
 class Compiler(QueryCompiler):
     _changed_table: Any = None  # while RETURNING is compiled
 
-    def visit_insert(self, insert: Any, **options: Any) -> Any:
-        return super().visit_insert(self._with_casts(insert, "default"), **options)
+    def visit_insert(self, insert_stmt: Any, *arguments: Any, **options: Any) -> Any:
+        return super().visit_insert(self._with_casts(insert_stmt, "default"), *arguments, **options)
 
-    def visit_update(self, update: Any, **options: Any) -> Any:
-        return super().visit_update(_with_snapshot(self._with_casts(update, "onupdate")), **options)
+    def visit_update(self, update_stmt: Any, *arguments: Any, **options: Any) -> Any:
+        return super().visit_update(_with_snapshot(self._with_casts(update_stmt, "onupdate")), *arguments, **options)
 
-    def visit_delete(self, delete: Any, **options: Any) -> Any:
-        return super().visit_delete(delete._generate(), **options)  # a copy, which the next method changes
+    def visit_delete(self, delete_stmt: Any, *arguments: Any, **options: Any) -> Any:
+        copy = delete_stmt._generate()  # the next method changes it
+        return super().visit_delete(copy, *arguments, **options)
 
-    def delete_extra_from_clause(self, delete: Any, table: Any, others: Any, hints: Any, **options: Any) -> str:
+    def delete_extra_from_clause(
+        self, delete_stmt: Any, from_table: Any, extra_froms: Any, from_hints: Any, **options: Any
+    ) -> str:
         """Moves USING and WHERE into a subquery. Unlike EXISTS, IN can use the indexes of all tables."""
-        sources = ", ".join(self.process(source, **{**options, "asfrom": True}) for source in (table, *others))
-        where = self._generate_delimited_and_list(delete._where_criteria, **options) or "1"
-        delete._where_criteria = ()
-        rowid = self.process(sa.column("_rowid_", _selectable=table))
+        sources = ", ".join(
+            self.process(source, **{**options, "asfrom": True}) for source in (from_table, *extra_froms)
+        )
+        where = self._generate_delimited_and_list(delete_stmt._where_criteria, **options) or "1"
+        delete_stmt._where_criteria = ()
+        rowid = self.process(sa.column("_rowid_", _selectable=from_table))
         return f"WHERE {rowid} IN (SELECT {rowid} FROM {sources} WHERE {where})"
 
-    def returning_clause(self, statement: Any, columns: Any, **options: Any) -> Any:
-        others = self.stack[-1]["correlate_froms"] - {statement.table}
-        if any(others.intersection(column._from_objects) for column in columns):
+    def returning_clause(self, stmt: Any, returning_cols: Any, **options: Any) -> Any:
+        others = self.stack[-1]["correlate_froms"] - {stmt.table}
+        if any(others.intersection(column._from_objects) for column in returning_cols):
             kinds.refuse("RETURNING a column of another table")  # SQLite would take the changed table's column
-        self._changed_table = statement.table
-        sql = super().returning_clause(statement, columns, **options)
+        self._changed_table = stmt.table
+        sql = super().returning_clause(stmt, returning_cols, **options)
         self._changed_table = None
         return sql
 
-    def visit_table(self, table: Any, **options: Any) -> Any:
+    def visit_table(self, table: Any, *arguments: Any, **options: Any) -> Any:
         """In SQLite, such a subquery would see some of the changes."""
         if self._changed_table is not None and table.name == self._changed_table.name:
             kinds.refuse("a subquery in RETURNING that reads the changed table")
-        return super().visit_table(table, **options)
+        return super().visit_table(table, *arguments, **options)
 
     def _with_casts(self, original: Any, default_name: str) -> Any:
         statement, table, defaults = original._generate(), original.table, {}
@@ -128,18 +133,21 @@ class Compiler(QueryCompiler):
             statement._values = sa.util.immutabledict(_assigned_row(table, statement._values or {}, defaults))
         return statement
 
+    def _inserted_table(self) -> Any:
+        return cast(sa.Insert, self.stack[-1]["selectable"]).table
+
     def _on_conflict_target(self, clause: Any, **options: Any) -> str:
         """SQLite finds the index only if its expressions and its condition have no parameters."""
         keys, where = clause.inferred_target_elements, clause.inferred_target_whereclause
         if getattr(clause, "constraint_target", None):
-            keys = _conflict_key(self.stack[-1]["selectable"].table, clause.constraint_target)
+            keys = _conflict_key(self._inserted_table(), clause.constraint_target)
         if keys is None:
             return ""
         inline = {"include_table": False, "use_schema": False, "inlines_values": True}
         listed = (self.preparer.quote(key) if isinstance(key, str) else self.process(key, **inline) for key in keys)
         return f"({', '.join(listed)})" + ("" if where is None else f" WHERE {self.process(where, **inline)}")
 
-    def visit_on_conflict_do_update(self, clause: Any, **options: Any) -> Any:
-        clause, table = clause._clone(), self.stack[-1]["selectable"].table
-        clause.update_values_to_set = _assigned_row(table, dict(clause.update_values_to_set), {})
-        return super().visit_on_conflict_do_update(clause, **options)
+    def visit_on_conflict_do_update(self, on_conflict: Any, **options: Any) -> Any:
+        on_conflict, table = on_conflict._clone(), self._inserted_table()
+        on_conflict.update_values_to_set = _assigned_row(table, dict(on_conflict.update_values_to_set), {})
+        return super().visit_on_conflict_do_update(on_conflict, **options)

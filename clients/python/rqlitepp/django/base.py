@@ -80,14 +80,14 @@ class DatabaseFeatures(features.DatabaseFeatures):
     test_db_allows_multiple_connections = True
 
     @property
-    def has_select_for_update(self) -> bool:
+    def has_select_for_update(self) -> bool:  # type: ignore[override]
         """With it, Django refuses the clause outside of atomic(), which the other modes allow (compiler.py)."""
         return _mode_of(self.connection.settings_dict) == _read_committed.MODE
 
     has_select_for_update_of = has_select_for_update_skip_locked = has_select_for_no_key_update = has_select_for_update
 
     @property
-    def has_select_for_update_nowait(self) -> bool:
+    def has_select_for_update_nowait(self) -> bool:  # type: ignore[override]
         """Libraries choose their queries by it, so it must not promise what the database would refuse."""
         if not self.has_select_for_update:
             return False
@@ -100,7 +100,7 @@ class PostgreSQLFeatures(DatabaseFeatures):
     greatest_least_ignores_nulls = True
     has_case_insensitive_like = False
     json_key_contains_list_matching_requires_list = True
-    max_query_params = 999  # for the size of batches, because the SQL can repeat a parameter
+    max_query_params: Any = 999  # for the size of batches, because the SQL can repeat a parameter
     nulls_order_largest = True
     supports_covering_indexes = True
     supports_json_field_contains = True
@@ -129,7 +129,7 @@ class DatabaseIntrospection(introspection.DatabaseIntrospection):
 
 
 class DatabaseClient(BaseDatabaseClient):
-    executable_name = "rqlite"
+    executable_name: Any = "rqlite"
 
     @classmethod
     def settings_to_cmd_args_env(cls, settings: dict[str, Any], more: list[str]) -> tuple[list[str], dict[str, str]]:
@@ -164,14 +164,15 @@ class DatabaseWrapper(base.DatabaseWrapper):
     display_name = "rqlite++"
     Database = rqlitepp
     SchemaEditorClass = DatabaseSchemaEditor
-    client_class = DatabaseClient
-    creation_class = DatabaseCreation
+    client_class: Any = DatabaseClient
+    creation_class: Any = DatabaseCreation
     features_class = DatabaseFeatures
     introspection_class = DatabaseIntrospection
     ops_class = DatabaseOperations
     validation_class = DatabaseValidation
     transaction_modes = frozenset(["DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT", _read_committed.MODE])
     transaction_mode: str | None
+    connection: rqlitepp.Connection  # None until Django connects
     _cursor_class = Cursor
 
     def __init__(self, settings_dict: dict[str, Any], *arguments: Any, **options: Any) -> None:
@@ -196,7 +197,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         options.pop("init_command", None)
         return {"url": url_of(self.settings_dict), "foreign_keys": True, **options}
 
-    @async_unsafe
+    @async_unsafe  # type: ignore[untyped-decorator]
     def get_new_connection(self, parameters: dict[str, Any]) -> rqlitepp.Connection:
         connection = rqlitepp.connect(**parameters, converters=_CONVERTERS)
         connection.executescript(self.settings_dict["OPTIONS"].get("init_command", ""))

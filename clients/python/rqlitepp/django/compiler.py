@@ -27,7 +27,9 @@ _FUNCTIONS = {  # {a}, {b} and {c} are the arguments
     functions.RPad: f"substr({{a}} || {_PADDING}, 1, {{b}})",
 }
 if hasattr(functions, "UUID4"):  # since Django 6.1
-    _FUNCTIONS |= {functions.UUID4: "replace(uuid4(), '-', '')", functions.UUID7: "replace(uuid7(), '-', '')"}
+    _FUNCTIONS[functions.UUID4] = "replace(uuid4(), '-', '')"
+if hasattr(functions, "UUID7"):
+    _FUNCTIONS[functions.UUID7] = "replace(uuid7(), '-', '')"
 _AGGREGATES_OF_ONE_BIT = {"BIT_AND": "min", "BIT_OR": "max", "BIT_XOR": "sum"}
 _TEMPORAL = ("DateField", "DateTimeField", "TimeField")
 _SECONDS_BEFORE_1970 = 62135596800  # from the year 1, so that integer division never sees a negative number
@@ -49,7 +51,7 @@ class SQLCompiler(compiler.SQLCompiler):
             return self._regex(node)
         aggregate = node.source_expression if isinstance(node, Window) else node
         if isinstance(aggregate, Aggregate) and aggregate.function in _AGGREGATES_OF_ONE_BIT:
-            return self._bit_aggregate(node, _AGGREGATES_OF_ONE_BIT[aggregate.function])
+            return self._bit_aggregate(node, _AGGREGATES_OF_ONE_BIT[str(aggregate.function)])
         if isinstance(node, Aggregate) and node.function == "ANY_VALUE":
             node = _with_function(node, "MIN")
         if template := next((_FUNCTIONS[kind] for kind in type(node).__mro__ if kind in _FUNCTIONS), None):
@@ -98,7 +100,7 @@ class SQLCompiler(compiler.SQLCompiler):
         return fill(f"({whole} || replace(printf('.%06d', {{total}} % 1000000), '.000000', ''))", total=total)
 
 
-def _with_function(node: Aggregate | Window, function: str) -> Any:
+def _with_function(node: Any, function: str) -> Any:
     node = node.copy()
     if isinstance(node, Window):
         node.source_expression = _with_function(node.source_expression, function)

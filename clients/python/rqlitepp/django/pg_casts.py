@@ -117,7 +117,7 @@ def cast(compiler: Any, node: Any) -> Sql:
 class Assigned(models.Func):
     """An expression that is stored in a column of the type `output_field`."""
 
-    def as_sqlite(self, compiler: Any, connection: Any) -> Sql:
+    def as_sqlite(self, compiler: Any, connection: Any, **context: Any) -> Sql:
         source, field = self.source_expressions[0], stored_field(self.output_field)
         target = field_type(field)
         if isinstance(source, models.Value) and target == "numeric" and type_of(source) in NUMBERS:

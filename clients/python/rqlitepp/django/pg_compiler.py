@@ -118,7 +118,7 @@ class SQLCompiler(compiler.SQLCompiler):
 
     def _get_combinator_part_sql(self, part: Any) -> Any:
         sql = super()._get_combinator_part_sql(part)
-        for (first, *_), (other, *_) in zip(self.select, part.select, strict=False):
+        for (first, *_), (other, *_) in zip(self.select or (), part.select, strict=False):
             if "date" in (types := {type_of(first), type_of(other)}) and types & {*TIMESTAMPS}:
                 refuse(f"{self.query.combinator}() of a date and a timestamp", "use Cast")
         return sql
@@ -167,7 +167,7 @@ class SQLInsertCompiler(django_compiler.SQLInsertCompiler, SQLCompiler):
 
 
 class SQLUpdateCompiler(django_compiler.SQLUpdateCompiler, SQLCompiler):
-    def as_sql(self) -> Any:
+    def as_sql(self) -> Any:  # type: ignore[override]  # like Django's
         values = self.query.values
         self.query.values = [(_CheckedField(field), model, value) for field, model, value in values]
         try:
