@@ -251,6 +251,7 @@ void inject_fault(Leader& leader, std::deque<Client>& clients) {
   const int kind = leader.dice.below(5);
   if (kind == 0 && !clients.empty()) clients[leader.dice.below(clients.size())].abort();
   if (kind == 1) std::ranges::for_each(clients, &Client::time_out_wait);
+  if (kind == 1) leader.withdraw_trials();
   if (kind == 2) leader.lose_responses();
   for (int i = 0; kind == 3 && i < 8; ++i)
     leader.post_within(100, [&] { leader.clock.advance(Gate::Limits().turn), leader.gate.tick(); });
@@ -333,7 +334,7 @@ TEST(RowLockModel, KeepsInvariantsInRandomSchedules) {
   if (kSchedules != 1) run_seeds(0, kPerDatabase, counts);  // so that reaching every path does not depend on chance
   log::set_level(log::Level::Info);
   if (HasFailure() || kSchedules == 1) return;
-  EXPECT_EQ(counts.size(), 21U);
+  EXPECT_EQ(counts.size(), 22U);
   for (const auto& [path, count] : counts) EXPECT_GT(count, 0U) << path;
   std::cout << ::testing::PrintToString(counts) << '\n';
 }

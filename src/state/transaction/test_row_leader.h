@@ -199,7 +199,14 @@ struct Leader final : Gate::Log, Committer::Host {
       ++counts["trial write"];
       propose({of_trial, tried, std::make_shared<Commit>(*this, std::move(pass)), seen->query, seen->rows});
     };
-    std::make_shared<TrialWrite>(gate, locks, request, use, TrialWrite::Host{with_view, submit, give_up})->start();
+    const auto withdrawn = [this] { return withdraws && ++counts["trial withdrawn"] != 0; };
+    const TrialWrite::Host host{with_view, submit, give_up, withdrawn};
+    std::make_shared<TrialWrite>(gate, locks, request, use, host)->start();
+  }
+  void withdraw_trials() {
+    withdraws = true;
+    gate.tick();
+    withdraws = false;
   }
 
   Databases& db;
@@ -207,7 +214,7 @@ struct Leader final : Gate::Log, Committer::Host {
   Dice dice;
   Workload workload{dice};
   int now = 0, unfinished = 0;
-  bool leads = true;
+  bool leads = true, withdraws = false;
   Term term = db.term;
   Index first_of_term;
   std::uint64_t done = 0;                    // applied proposals
