@@ -11,7 +11,7 @@ import sys
 import warnings
 from unittest import mock
 
-from real_server import harness, shell, write
+from real_server import each, harness, shell, write
 from rewind_test import Terminal
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../clients/python"))
@@ -110,6 +110,49 @@ def setup(rng, key=ROWID, on_delete="CASCADE", triggers=""):
         {triggers} COMMIT; PRAGMA foreign_keys=ON;"""
 
 
+# A copy from t into u that skips the rows which u already has. `@` stands for the range.
+SKIPS = [
+    "FROM t WHERE @ AND NOT EXISTS (SELECT 1 FROM u WHERE u.k = t.KEY)",
+    'FROM "T" AS "a b" WHERE NOT (EXISTS (SELECT x.k FROM main.[u] x WHERE n >= 0 AND ("a b".KEY == `k`))) AND @',
+    "FROM t WHERE @ AND (SELECT count(*) FROM u WHERE k = t.KEY) = 0",
+    "FROM t WHERE @ AND NOT EXISTS (SELECT * FROM u WHERE k = KEY)",
+    "FROM t WHERE @ AND KEY NOT IN (SELECT k FROM u)",
+    "FROM t s WHERE @ AND (s.KEY NOT IN (SELECT DISTINCT d.k FROM u AS d WHERE d.n > 1) AND s.m > 10)",
+    "FROM t LEFT JOIN u ON u.k = t.KEY WHERE @ AND u.k IS NULL",
+    "FROM t AS s LEFT OUTER JOIN u d ON (s.KEY = d.k AND d.n > 1) LEFT JOIN c ON c.t = s.id WHERE d.k IS NULL AND @",
+]
+# These see the copies of other rows.
+FALSE_SKIPS = [
+    "FROM t WHERE @ AND NOT EXISTS (SELECT 1 FROM u WHERE u.n = t.m)",
+    "FROM t WHERE @ AND NOT EXISTS (SELECT 1 FROM u WHERE u.k = t.KEY OR u.n = t.m)",
+    "FROM t WHERE @ AND NOT EXISTS (SELECT 1 FROM u WHERE u.k <= t.KEY AND n > 9)",
+    "FROM t WHERE @ AND NOT EXISTS (SELECT 1 FROM u WHERE k = k AND n > 9)",
+    "FROM t WHERE @ AND NOT EXISTS (SELECT k AS KEY FROM u WHERE k = KEY AND n > 9)",
+    "FROM t WHERE @ AND NOT EXISTS (SELECT 1 FROM u, u AS v WHERE u.k = t.KEY AND v.n > 9)",
+    "FROM t WHERE @ AND NOT EXISTS (SELECT 1 FROM u WHERE u.k = t.KEY) AND NOT EXISTS (SELECT 1 FROM v WHERE n > 9)",
+    "FROM t WHERE @ AND KEY NOT IN (SELECT k FROM u ORDER BY n DESC LIMIT 9)",
+    "FROM t WHERE @ AND KEY NOT IN (SELECT k + 1 FROM u)",
+    "FROM t LEFT JOIN u ON u.k = t.KEY OR u.n = t.m WHERE @ AND u.k IS NULL",
+]
+
+
+def copy_setup(rng, source="TEXT UNIQUE NOT NULL", target="k, n", codes=None, more=""):
+    """u begins with the copies of some rows, or empty."""
+    codes = codes or [f"'c{number}'" for number in rng.sample(range(99), 40)]
+    ids = sorted(rng.sample(range(1, 70), len(codes)))
+    rows = [
+        f"({one}, {code}, {rng.randrange(25)}, {10 + rng.randrange(9)})" for one, code in zip(ids, codes, strict=True)
+    ]
+    return f"""DROP VIEW IF EXISTS v; DROP TABLE IF EXISTS t; DROP TABLE IF EXISTS u; DROP TABLE IF EXISTS c;
+        CREATE TABLE t(id INTEGER PRIMARY KEY, code {source}, g INT, m INT); CREATE TABLE c(t);
+        CREATE TABLE u({target}); CREATE VIEW v AS SELECT * FROM u;
+        INSERT INTO t VALUES {",".join(rows)}; INSERT INTO c SELECT id FROM t WHERE m > 14; {more};"""
+
+
+def copying(skip, key, head="INSERT INTO u SELECT KEY, m", scope="id"):
+    return f"{head} {skip}".replace("KEY", key).replace("@", f"{scope} #")
+
+
 def contents(db):
     return [sorted(db.execute(f"SELECT * FROM {table}").fetchall(), key=repr) for table in "tcu"]
 
@@ -147,8 +190,8 @@ def with_python(_node, db, sql, unchecked=False):
 
 
 @contextlib.contextmanager
-def connected():
-    with harness.Cluster(1) as cluster:
+def connected(*flags):
+    with harness.Cluster(1, flags) as cluster:
         node = cluster.start().leader()
         with contextlib.closing(rqlitepp.connect(f"rqlite://{node.http_addr}", autocommit=True)) as db:
             yield node, db
@@ -192,6 +235,117 @@ def test_random_schemas_and_statements():
             key, on_delete = rng.choice([ROWID, BIGINT, CLUSTERED]), rng.choice(["CASCADE", "SET NULL"])
             script = setup(rng, key, on_delete, rng.choice(TRIGGERS))
             compare(node, db, script, rng.choice(rng.choice([SPLIT, SPLIT, WHOLE, OTHERS])))
+
+
+def test_copies_that_skip_copied_rows_are_split():
+    kinds = [("id", "id", "k INTEGER PRIMARY KEY, n"), ("code", "id", "k VARCHAR(9), n"), ("g", "g", "k TEXT, n")]
+    heads = ["INSERT INTO u SELECT KEY, m", 'INSERT INTO "U"(n, [k]) SELECT max(m, 2) AS m, KEY AS x']
+    with connected() as (node, db):
+        for number, skip in enumerate(SKIPS):
+            for at, (key, scope, target) in enumerate(kinds):
+                some = f"INSERT INTO u SELECT {key}, 2 FROM t WHERE id % 3 = 0"
+                script = copy_setup(random.Random(number), target=target, more=some)
+                sql = copying(skip, key, heads[(number + at) % 2], scope)
+                assert compare(node, db, script, sql) == "split", sql
+        script = copy_setup(
+            random.Random(1), target="id, code, g INT, m, x AS (1)", more="CREATE UNIQUE INDEX i ON t(g, id)"
+        )
+        for sql in (
+            "INSERT INTO u SELECT * FROM t WHERE rowid # AND id NOT IN (SELECT id FROM u)",
+            "INSERT OR IGNORE INTO u SELECT s.* FROM t s LEFT JOIN u USING (id) WHERE s.id # AND u.id IS NULL",
+            "INSERT INTO u(rowid, m) SELECT oid, m FROM t WHERE id # AND id NOT IN (SELECT _rowid_ FROM u)",
+        ):
+            assert compare(node, db, script, sql) == "split", sql
+        script = copy_setup(random.Random(1), target="a TEXT, b INT", more="CREATE UNIQUE INDEX i ON t(code, g)")
+        sql = "INSERT INTO u SELECT code, g FROM t WHERE id # AND NOT EXISTS (SELECT 1 FROM u WHERE a = code AND b = g)"
+        assert compare(node, db, script.replace("TEXT UNIQUE", "TEXT"), sql) == "split"
+        script = copy_setup(random.Random(1)).replace("TABLE u(k, n)", "VIRTUAL TABLE u USING fts5(k, n)")
+        sql = "INSERT INTO u(rowid, k) SELECT id, code FROM t WHERE id # AND id NOT IN (SELECT rowid FROM u)"
+        assert compare(node, db, script, sql) == "split"
+
+
+def test_copies_that_see_other_batches_run_as_one():
+    """In each case, plain SQLite confirms that batches would give another result."""
+
+    def twice(first, second):
+        return [first, *(f"'c{number}'" for number in range(BATCH * 2)), second]
+
+    rng, exists, not_in = random.Random(1), SKIPS[0], SKIPS[4]
+    last = "INSERT INTO u SELECT max(id), 77 FROM t"
+    cases = [(copy_setup(rng, more=last.replace("77", "0")), copying(skip, "id")) for skip in FALSE_SKIPS]
+    cases += [
+        (copy_setup(rng), copying(exists, "g")),
+        (copy_setup(rng), copying(exists, "id", "INSERT INTO u SELECT id + 9, m")),
+        (copy_setup(rng), copying(exists, "id", "INSERT INTO u(n, k) SELECT id, m + 40")),
+        (copy_setup(rng, target="k, n UNIQUE", more=last), copying(exists, "id", "REPLACE INTO u SELECT id, 77")),
+        (
+            copy_setup(rng, target="k, n UNIQUE ON CONFLICT REPLACE", more=last),
+            copying(exists, "id", "INSERT INTO u SELECT id, 77"),
+        ),
+        (
+            copy_setup(
+                rng,
+                target="k REAL, n",
+                more=f"UPDATE t SET id = id + {2**60 - 70}; INSERT INTO t(id, code) VALUES({2**60}, '')",
+            ),
+            copying(exists, "id"),
+        ),
+        (copy_setup(rng, target="k TEXT COLLATE NOCASE, n", codes=twice("'a'", "'A'")), copying(exists, "code")),
+        (copy_setup(rng, target="k INT, n", codes=twice("'1'", "'01'")), copying(exists, "code")),
+        (copy_setup(rng, "TEXT UNIQUE", "k TEXT, n", twice("NULL", "'a'")), copying(not_in, "code")),
+        (
+            copy_setup(rng, "TEXT", "k TEXT, n", twice("'a'", "'a'"), "CREATE UNIQUE INDEX i ON t(code) WHERE 0"),
+            copying(exists, "code"),
+        ),
+        (
+            copy_setup(rng, "TEXT", "k TEXT, n", twice("'a'", "'a'"), "CREATE UNIQUE INDEX i ON t(code, id)"),
+            copying(exists, "code"),
+        ),
+        (
+            copy_setup(rng, more="CREATE TRIGGER a AFTER INSERT ON u BEGIN INSERT INTO u VALUES(NEW.k + 9, 0); END"),
+            copying(exists, "id"),
+        ),
+    ]
+    with connected() as (node, db):
+        for script, pattern in cases:
+            assert compare(node, db, script, pattern) == "whole", (pattern, script)
+            sql = pattern.replace("#", "BETWEEN :first AND :last")
+            db.executescript(script)
+            with_python(node, db, sql, unchecked=True)
+            assert contents(db) != in_sqlite(script, sql)[1], (pattern, script)
+
+
+def test_random_copies():
+    values = ["NULL", "1", "'1'", "'01'", "1.0", "'a'", "'A'", "'a '", "x'61'", *map(str, range(2, 30))]
+    types = ["", "INT", "TEXT", "REAL", "TEXT COLLATE NOCASE", "TEXT COLLATE RTRIM", "UUID"]
+    with connected() as (node, db):
+        for seed in range(FIRST, LAST + 1):
+            rng = random.Random(seed)
+            kind, key = rng.choice(types), rng.choice(["id", "code", "code", "g"])
+            source = kind + rng.choice(["", " UNIQUE", " UNIQUE", " UNIQUE NOT NULL"])
+            target = f"k {rng.choice([kind, kind, rng.choice(types), 'INTEGER PRIMARY KEY'])}, n"
+            copied = f"g < {rng.choice([0, 9])} AND typeof({key}) = 'integer'"
+            some = f"INSERT OR IGNORE INTO u SELECT {key}, g FROM t WHERE {copied}"
+            script = copy_setup(rng, source, target, rng.sample(values, 30), some)
+            script = script.replace("INSERT INTO t", "INSERT OR IGNORE INTO t")
+            sql = copying(rng.choice(SKIPS * 3 + FALSE_SKIPS), key, scope=rng.choice(["id", "g"]))
+            if in_sqlite(script, sql.replace("#", "BETWEEN :first AND :last"))[1]:  # earlier batches outlast an error
+                compare(node, db, script, sql)
+
+
+def test_one_batch_has_the_time_limit_of_a_migration():
+    slow = "(WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT 3000000) SELECT count(*) FROM s, t)"
+    sql = f"UPDATE t SET n = n + {slow} WHERE rowid BETWEEN :first AND :last"
+    with connected("-write-timeout", "1ms") as (node, db):
+        db.executescript("PRAGMA migration_timeout=600000; CREATE TABLE t(n); INSERT INTO t VALUES(0)")
+        db.execute("PRAGMA migration_timeout=0")
+        assert with_python(node, db, sql) == (1, True) and db.execute("PRAGMA migration_timeout").fetchall() == [(0,)]
+        code, out, error = shell(node, *each(f".backfill t {sql}", ".mode list", "PRAGMA migration_timeout"))
+        assert (code, out) == (0, "1 row affected in 1 batch\nmigration_timeout\n0\n"), (out, error)
+        code, _, error = shell(node, *each("PRAGMA migration_timeout=1", f".backfill t {sql}"))
+        assert code == 1 and "exceeded -write-timeout" in error, error
+        assert shell(node, "-e", error.split("while other writers wait:\n")[1].split("\n  ")[0])[0] == 0
+        assert db.execute("SELECT n FROM t").fetchall() == [(9_000_000,)]
 
 
 def test_unchecked_splits_a_statement_that_reads_its_table():

@@ -1,5 +1,6 @@
 """Updates or deletes the rows of a large table in short batches, so that other writes can run in between."""
 
+import contextlib
 import time
 import warnings
 from collections.abc import Callable, Mapping
@@ -10,7 +11,7 @@ from ._cluster import Patience
 from ._connection import Connection
 from ._definition import quoted
 from ._errors import Error, OutcomeUnknown, ProgrammingError
-from ._migration import execute, query
+from ._migration import execute, migration_timeout, query
 from ._statement import _tokens, _unquoted, examine
 
 _BATCH_SECONDS = 0.05
@@ -42,7 +43,7 @@ def backfill(
 
     Each batch commits on its own, exactly once, and then `progress` is called. An exception has a note that says how
     to resume. If batches might change other rows than the whole statement, it runs as one batch after a
-    RuntimeWarning, unless `unchecked` is set."""
+    RuntimeWarning, with the time limit of a migration, unless `unchecked` is set."""
     parameters = parameters or {}
     _check(connection, table, sql, parameters)
     key, obstacle = _plan(connection, table, sql)
@@ -61,8 +62,9 @@ def backfill(
         while at.first <= at.last:
             boundary = [] if whole else query(connection, find_end, at.first, at.last, size - 1)
             [(end,)] = boundary or [(at.last,)]
-            changed, seconds = _write(connection, sql, {**parameters, "first": at.first, "last": end})
-            at = BackfillProgress(end + 1, at.last, at.changed + changed)
+            with migration_timeout(connection) if whole else contextlib.nullcontext():
+                changed, seconds = _write(connection, sql, {**parameters, "first": at.first, "last": end})
+                at = BackfillProgress(end + 1, at.last, at.changed + changed)
             if progress:
                 progress(at)
             if seconds > _BATCH_SECONDS and at.first <= at.last:
@@ -74,6 +76,8 @@ def backfill(
         if end >= at.first and (isinstance(error, OutcomeUnknown) or not isinstance(error, Error)):
             keys = "rowids" if key == "rowid" else "keys"
             error.add_note(f"Check the {keys} {at.first} to {end}: if that batch has committed, use first={end + 1}.")
+        if whole and "-write-timeout" in str(error):  # its code is also that of a canceled write
+            error.add_note("To allow the one batch more time, first execute PRAGMA migration_timeout=86400000.")
         error.add_note(f"To resume the backfill, pass first={at.first}, last={at.last}.")
         raise
     return at.changed
@@ -100,7 +104,7 @@ def _plan(connection: Connection, table: str, sql: str) -> tuple[str, str]:
     schema = Schema(table, query(connection, SCHEMA_QUERY, table))
     if schema.texts("column", ROWID) not in ([], ["rowid"]):
         raise ProgrammingError(f"backfill() cannot use the rowids of {table}, because a column has the name rowid")
-    key, obstacle = plan(sql, schema)
+    key, obstacle = plan(sql, schema, lambda name: Schema(name, query(connection, SCHEMA_QUERY, name)))
     key = "rowid" if key == ROWID else quoted(key)
     # This also fails if the table is missing, or has no rowids.
     condition = "0" if key == "rowid" else f"typeof({key}) NOT IN ('integer', 'null')"

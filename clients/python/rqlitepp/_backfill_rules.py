@@ -5,14 +5,15 @@ rests on the text of the statement and the schema, and a statement that it does 
 The shell has the same rules in backfill_rules.cc; backfill_rules_test.py compares both with plain SQLite.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from ._statement import _TOKEN, _unquoted
 
-# Its parameter is the table. A foreign key action is returned as the trigger that would do the same, and a full-text
-# table with external content as a view.
+# Its parameter is a table. A foreign key action is returned as the trigger that would do the same, and a full-text
+# table with external content as a view. 'stores' has the columns that keep an inserted integer distinct from all
+# others, unless the table can replace rows. Its text is the affinity, or empty if a collation may apply.
 SCHEMA_QUERY = r"""
 SELECT type, tbl_name, sql FROM sqlite_schema WHERE type IN ('view', 'trigger')
 UNION ALL SELECT 'trigger', k."table", format('DELETE BEGIN ' ||
@@ -27,6 +28,16 @@ UNION ALL SELECT 'view', v.name, format('SELECT * FROM "%w"', s.name) FROM sqlit
   WHERE v.type = 'table' AND NOT v.rootpage AND s.type IN ('table', 'view')
     AND v.sql REGEXP '(?i)[(,]\s*content\s*=\s*\W?\Q' || s.name || '\E\W'
 UNION ALL SELECT DISTINCT 'aggregate', name, '' FROM pragma_function_list WHERE type <> 's'
+UNION ALL SELECT 'not null', name, '' FROM pragma_table_xinfo(?1) WHERE "notnull"
+UNION ALL SELECT 'unique', i.name, coalesce(c.name, '') FROM pragma_index_list(?1) i, pragma_index_info(i.name) c
+  WHERE i."unique" AND NOT i.partial
+UNION ALL SELECT 'stores', c.name, CASE WHEN s.sql REGEXP '(?i)\bcollate\b' THEN ''
+    WHEN c.type REGEXP '(?i)int' THEN 'numeric' WHEN c.type REGEXP '(?i)char|clob|text' THEN 'text'
+    WHEN c.type REGEXP '(?i)^$|blob' THEN 'blob' ELSE 'numeric' END
+  FROM sqlite_schema s, (SELECT name, type FROM pragma_table_info(?1) UNION ALL SELECT 'rowid', 'int') c
+  WHERE s.type = 'table' AND s.name = ?1 COLLATE NOCASE AND s.sql NOT REGEXP '(?i)\breplace\b'
+    AND (s.rootpage OR c.name = 'rowid' AND s.sql REGEXP '(?i)using\s+fts')
+    AND c.type NOT REGEXP '(?i)real|floa|doub|any'
 UNION ALL SELECT 'column', name, CASE WHEN hidden > 1 THEN 'generated'
     WHEN pk = 0 OR (SELECT max(pk) FROM pragma_table_xinfo(?1)) > 1 THEN 'plain'
     WHEN EXISTS (SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk') THEN 'primary' ELSE 'rowid' END
@@ -58,7 +69,7 @@ class Plan(NamedTuple):
 
 @dataclass(frozen=True)
 class _Term:
-    word: str  # in upper case; empty if it is quoted, and "(" for a group in parentheses
+    word: str  # in upper case; empty for a quoted name, "'" for a string, and "(" for a group in parentheses
     name: str = ""  # in upper case, without quotes
     items: tuple["_Term", ...] = ()  # of a group
 
@@ -88,6 +99,9 @@ class Schema:
     def texts(self, kind: str, name: str) -> list[str]:
         return [text for own_kind, own_name, text in self._rows if (own_kind, own_name) == (kind, name)]
 
+    def names(self, kind: str) -> list[str]:
+        return [name for own_kind, name, _ in self._rows if own_kind == kind]
+
     def key(self, column: str) -> str:
         """The one name of a column of the table. Empty if there is no such column."""
         kinds = self.texts("column", column)
@@ -101,7 +115,7 @@ def has_bare_or(sql: str) -> bool:
     return "WHERE" in words and "OR" in words[words.index("WHERE") :]
 
 
-def plan(sql: str, schema: Schema) -> Plan:
+def plan(sql: str, schema: Schema, schema_of: Callable[[str], Schema]) -> Plan:
     statement = _parse(sql)
     change = _change(statement)
     if change is None:
@@ -110,11 +124,13 @@ def plan(sql: str, schema: Schema) -> Plan:
     key = _key_of(_range(scope), scope, schema)
     if not key or sum(word in (":first", ":last") for word in _TOKEN.findall(sql)) != 2:
         return Plan(ROWID, "its range is not a single condition on a column of the table, joined to the others by AND")
+    only_inserts = change.events == {"INSERT"} and scope is statement
+    lookups = _CopyLookups(statement, schema, schema_of(change.table), key).count() if only_inserts else 0
     obstacle = (
         _shape_obstacle(statement, scope, key, schema)
         or _combination_obstacle(scope, key, schema)
         or _membership_obstacle(change, scope, member, key, schema)
-        or _dependency_obstacle(statement, change, scope is not statement, key, schema)
+        or _dependency_obstacle(statement, change, scope is not statement, key, schema, lookups)
     )
     return Plan(key, obstacle)
 
@@ -187,7 +203,9 @@ def _membership_obstacle(change: _Change, scope: _Terms, member: _Column | None,
     return "" if once else "a row can belong to several batches"
 
 
-def _dependency_obstacle(statement: _Terms, change: _Change, in_subquery: bool, key: str, schema: Schema) -> str:
+def _dependency_obstacle(
+    statement: _Terms, change: _Change, in_subquery: bool, key: str, schema: Schema, lookups: int
+) -> str:
     if change.table == schema.table and (change.verb == "INSERT" or key in map(schema.key, change.assigned)):
         return "it can move or add rows to later batches"
     read = list(_tables_read(statement))
@@ -195,9 +213,10 @@ def _dependency_obstacle(statement: _Terms, change: _Change, in_subquery: bool, 
         read.remove(change.table)
     if in_subquery or change.verb == "INSERT":
         read.remove(schema.table)
-    for name in read:  # which grows
-        read += {table for view in schema.texts("view", name) for table in _tables_read(_parse(view))} - set(read)
-    if change.table in read:
+    for at, name in enumerate(read):  # which grows
+        if name not in read[:at]:
+            read += [table for view in schema.texts("view", name) for table in _tables_read(_parse(view))]
+    if read.count(change.table) > lookups:
         return "it reads other rows of the table that it changes"
     scanned = (schema.table,) if change.verb == "INSERT" else (schema.table, change.table)
     for effect, of_own_row in _side_effects(change, key, schema):
@@ -205,6 +224,106 @@ def _dependency_obstacle(statement: _Terms, change: _Change, in_subquery: bool, 
         if effect.table in read or effect.table in scanned and not of_own_row and not also_deletes:
             return "a trigger or foreign key action changes rows that it reads"
     return ""
+
+
+_Pairs = list[tuple[_Column | None, _Column | None]]  # of the target and the source
+
+
+class _CopyLookups:
+    """Finds where an INSERT ... SELECT reads its target only to look up the copy of the current row, by a key that it
+    copies unchanged. No other batch inserts that key, so the lookup finds what it would in the whole statement."""
+
+    def __init__(self, statement: _Terms, source: Schema, target: Schema, key: str) -> None:
+        self._statement, self._source, self._target, self._key = statement, source, target, key
+        self._from = _clause(statement, "FROM")
+        self._tables = _sources(self._from)
+        self._alias = next(alias for table, alias in self._tables if table == source.table)
+
+    def count(self) -> int:
+        if {"RIGHT", "FULL"} & set(_words(self._from)):
+            return 0
+        conditions = [part for one in _conditions(self._statement) for part in _expressions(one)]
+        subqueries = [self._selects(one, at) for one in conditions for at in range(len(one))]
+        return sum(map(self._joins, _split(self._from, "JOIN"))) + sum(subqueries)
+
+    def _joins(self, item: _Terms) -> bool:
+        item = _split(item, ",")[0]
+        while item and item[-1].word in ("LEFT", "OUTER", "INNER", "CROSS", "NATURAL"):
+            item = item[:-1]  # these belong to the next join
+        on = next((at for at, term in enumerate(item[:-1]) if term.word in ("ON", "USING")), None)
+        if on is None:
+            return False
+        pairs = _equalities(_conjuncts(item[on + 1 :]))
+        if item[on].word == "USING" and len(self._tables) == 2:
+            names = [term.name for term in item[on + 1].items[::2]]
+            pairs += [(_Column("", name), _Column(self._alias, name)) for name in names]
+        return self._finds_copy(item[:on], pairs)
+
+    def _selects(self, condition: _Terms, at: int) -> bool:
+        query = condition[at].items
+        words, result, tables = _words(query), _clause(query, "SELECT"), _clause(query, "FROM")
+        if words[:1] != ["SELECT"] or set(_COMPOUNDS) & set(words):
+            return False
+        # An unqualified name can mean an alias in the result.
+        pairs = [pair for pair in _equalities(_conditions(query)) if len(result) == 1 or pair[1] and pair[1].qualifier]
+        if self._finds_copy(tables, pairs):
+            return True
+        is_not_in = at == len(condition) - 1 and _words(condition[-3:-1]) == ["NOT", "IN"]
+        if not is_not_in or {"GROUP", "HAVING", "ORDER", "LIMIT"} & set(words):
+            return False
+        result = result[1:] if _words(result[:1]) == ["DISTINCT"] else result
+        return self._finds_copy(tables, [(_column(result), _column(condition[:-3]))], not_in=True)
+
+    def _finds_copy(self, from_clause: _Terms, pairs: _Pairs, *, not_in: bool = False) -> bool:
+        source, target, tables = self._source, self._target, _sources(from_clause)
+        if [table for table, _ in tables] != [target.table] or {",", "JOIN", "("} & set(_words(from_clause)):
+            return False
+        alias, matched = tables[0][1], set()
+        for copy, original in pairs:
+            if not copy or not original or copy.qualifier not in ("", alias):
+                continue
+            is_hidden = alias == self._alias if original.qualifier else target.key(original.name)
+            to, key = target.key(copy.name), self._source_key(original)
+            affinity = target.texts("stores", to)
+            if is_hidden and not not_in or not key or not affinity or self._origin_of(to) != key:
+                continue
+            if key in (self._key, ROWID):
+                return True
+            # A copied NULL would decide NOT IN for all later rows, or become a new rowid.
+            null_is_safe = not not_in and to != ROWID or source.texts("not null", key)
+            if null_is_safe and affinity[0] and affinity == source.texts("stores", key):
+                matched.add(key)
+        return any(set(map(_folded, source.texts("unique", index))) <= matched for index in source.names("unique"))
+
+    def _origin_of(self, column: str) -> str:
+        """The column of the source that the statement stores in this column of the target. Empty if there is none."""
+        source, target = self._source, self._target
+        head = _split(_split(self._statement, "SELECT")[0], "INTO")[-1]
+        if not head or "WITH" in _words(head):
+            return ""
+        stored = [name for name in target.names("column") if target.texts("column", name) != ["generated"]]
+        columns = list(map(target.key, [term.name for term in head[-1].items[::2]] or stored))
+        values: list[str] = []
+        for result in _split(_clause(self._statement, "SELECT"), ","):
+            value = result[:-2] if _words(result[-2:-1]) == ["AS"] else result
+            if _words(value[-1:]) != ["*"]:
+                values.append(self._source_key(_column(value)))
+            elif value[0].name == self._alias if value[1:] else not self._tables[1:] and "(" not in _words(self._from):
+                values += map(source.key, source.names("column"))
+            else:
+                break
+        return dict(zip(columns, values, strict=False)).get(column, "") if columns.count(column) == 1 else ""
+
+    def _source_key(self, column: _Column | None) -> str:
+        return self._source.key(column.name) if column and column.qualifier in ("", self._alias) else ""
+
+
+def _equalities(conditions: Iterable[_Terms]) -> _Pairs:
+    pairs: _Pairs = []
+    for left, *between, right in (sides for one in conditions if len(sides := _split(one, "=")) in (2, 3)):
+        if not any(between):
+            pairs += [(_column(left), _column(right)), (_column(right), _column(left))]
+    return pairs
 
 
 def _side_effects(change: _Change, key: str, schema: Schema) -> Iterator[tuple[_Change, bool]]:
@@ -305,7 +424,7 @@ def _conjuncts(terms: _Terms) -> list[_Terms]:
 
 
 def _column(terms: _Terms) -> _Column | None:
-    if len(terms) not in (1, 3, 5) or set(_words(terms[1::2])) - {"."} or "(" in _words(terms):
+    if len(terms) not in (1, 3, 5) or set(_words(terms[1::2])) - {"."} or terms[-1].word == "'" or "(" in _words(terms):
         return None
     return _Column(terms[-3].name if len(terms) > 1 else "", terms[-1].name)
 
@@ -348,7 +467,7 @@ def _parse(sql: str) -> _Terms:
     """ON CONFLICT becomes one term, and IS DISTINCT FROM becomes IS, so that a keyword always begins its clause."""
     levels: list[list[_Term]] = [[]]
     for token in (match[1] for match in _TOKEN.finditer(sql) if match[1]):
-        word = "" if token[0] in "'\"`[" else token if token[0] == ":" else _folded(token)
+        word = {"'": "'", '"': "", "`": "", "[": "", ":": token}.get(token[0], _folded(token))
         before = _words(levels[-1][-2:])
         if word == "(":
             levels.append([])

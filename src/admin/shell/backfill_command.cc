@@ -23,12 +23,9 @@ class Backfill {
 
   // Finds the key of the range. Returns why the statement will run as one batch, or an empty text.
   Result<std::string> plan() {
-    RQ_TRY(const std::vector<Json> rows, read_rows(with_table(backfill_schema_query())));
-    std::vector<SchemaFact> facts;
-    for (const Json& row : rows)
-      if (const std::vector<Json>& values = row.elements(); values.size() == 3)
-        facts.push_back({.kind = values[0].text(), .name = values[1].text(), .text = values[2].text()});
-    const BackfillPlan plan = plan_backfill(arguments_.table, arguments_.statement, std::move(facts));
+    RQ_TRY(const std::vector<SchemaFact> facts, read_facts(arguments_.table));
+    RQ_TRY(const std::vector<SchemaFact> target, read_facts(changed_table(arguments_.statement)));
+    const BackfillPlan plan = plan_backfill(arguments_.table, arguments_.statement, facts, target);
     if (plan.key != kRowid) key_ = sql::quoted_name(plan.key);
     RQ_CHECK(check_table());
     whole_ = !plan.obstacle.empty() && !arguments_.unchecked;
@@ -59,7 +56,8 @@ class Backfill {
     const std::string statement = "[" + json_string(arguments_.statement) + R"(,{"first":)" + std::to_string(next_) +
                                   R"(,"last":)" + std::to_string(batch_end_) + "}]";
     const auto started = std::chrono::steady_clock::now();
-    RQ_TRY(const Connection::Reply reply, connection_.run_with_retries(statement, Connection::Access::Write));
+    RQ_TRY(const Connection::Reply reply,
+           whole_ ? run_as_migration(statement) : connection_.run_with_retries(statement, Connection::Access::Write));
     size_.adjust(std::chrono::steady_clock::now() - started);
     affected_ += to_number<std::int64_t>(reply.elements.front().result["rows_affected"].text()).value_or(0);
     ++batches_;
@@ -83,9 +81,12 @@ class Backfill {
            std::to_string(static_cast<int>(100 * distance(next_) / (distance(end_) + 1))) + "%, " + summary();
   }
 
-  // After run_batch() has failed with this effect.
-  [[nodiscard]] std::string how_to_resume(WriteEffect effect) const {
-    if (effect == WriteEffect::None) return "To resume: " + command_from(next_);
+  // After run_batch() has failed.
+  [[nodiscard]] std::string how_to_resume(const Error& cause) const {
+    if (whole_ && cause.text().find("-write-timeout") != std::string::npos)  // its code is also that of .cancel
+      return "To resume with a longer limit, while other writers wait:\nPRAGMA migration_timeout=86400000;\n" +
+             command_from(next_);
+    if (cause.effect == WriteEffect::None) return "To resume: " + command_from(next_);
     return "The outcome of the batch with " + std::string(key_ == kRowid ? "rowids " : "keys ") +
            std::to_string(next_) + " to " + std::to_string(batch_end_) +
            " is unknown, so check those rows.\nIf they are unchanged: " + command_from(next_) +
@@ -100,13 +101,37 @@ class Backfill {
            on_one_line(arguments_.statement);
   }
 
+  // One batch can exceed -write-timeout where short ones would not. Only a session can extend that limit.
+  Result<Connection::Reply> run_as_migration(const std::string& statement) {
+    RQ_TRY(const auto limit, read_number(R"("PRAGMA migration_timeout")"));
+    if (limit == 0) RQ_CHECK(read_rows(R"("PRAGMA migration_timeout=600000")"));
+    Result<Connection::Reply> reply = connection_.run_atomically(
+        statement, {.parameters = "&raft_index", .patience = Client::Patience::Endless});
+    if (limit == 0) static_cast<void>(read_rows(R"("PRAGMA migration_timeout=0")"));
+    if (!reply) return reply;
+    for (const Connection::Element& element : reply->elements)
+      if (element.result.has("error")) return fail_without_effect(Errc::Sql, element.result["error"].text());
+    std::erase_if(reply->elements, [](const auto& element) { return element.text == Connection::kNoText; });
+    if (reply->elements.size() != 1) return fail(Errc::Sql, "unexpected results length");
+    return reply;
+  }
+
+  Result<std::vector<SchemaFact>> read_facts(const std::string& table) {
+    RQ_TRY(const std::vector<Json> rows, read_rows(with_table(backfill_schema_query(), table)));
+    std::vector<SchemaFact> facts;
+    for (const Json& row : rows)
+      if (const std::vector<Json>& values = row.elements(); values.size() == 3)
+        facts.push_back({.kind = values[0].text(), .name = values[1].text(), .text = values[2].text()});
+    return facts;
+  }
+
   Result<> check_table() {
     // A primary key without an index is the rowid itself.
     const std::string query = "SELECT 1 FROM pragma_table_list(?1) WHERE type = 'view' " +
                               std::string(key_ == kRowid ? "OR wr " : "") +
                               "UNION ALL SELECT 1 FROM pragma_table_xinfo(?1) WHERE lower(name) = 'rowid' "
                               "AND (pk = 0 OR EXISTS (SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk'))";
-    RQ_TRY(const auto unsuitable, read_number(with_table(query)));
+    RQ_TRY(const auto unsuitable, read_number(with_table(query, arguments_.table)));
     if (unsuitable)
       return fail(Errc::BadRequest, "cannot backfill " + arguments_.table +
                                         " by rowid, because it is a view, is WITHOUT ROWID or has another column named "
@@ -127,8 +152,8 @@ class Backfill {
                                    std::to_string(end_) + " ORDER BY " + key_ + " " + limit));
   }
 
-  [[nodiscard]] std::string with_table(std::string_view query) const {
-    return "[" + json_string(query) + "," + json_string(arguments_.table) + "]";
+  static std::string with_table(std::string_view query, std::string_view table) {
+    return "[" + json_string(query) + "," + json_string(table) + "]";
   }
 
   Result<std::vector<Json>> read_rows(const std::string& statement) {
@@ -175,7 +200,7 @@ void Session::run_backfill(const std::string& argument) {
   written_ = std::max(written_, backfill.raft_index());
   if (more) return print(backfill.summary() + "\n");
   const Error cause = more.error().effect == WriteEffect::None ? as_harmless(more.error()) : more.error();
-  error(Error{cause.code, cause.text() + "\n" + backfill.summary() + ". " + backfill.how_to_resume(cause.effect)});
+  error(Error{cause.code, cause.text() + "\n" + backfill.summary() + ". " + backfill.how_to_resume(cause)});
 }
 
 }  // namespace rq::shell

@@ -14,7 +14,7 @@ namespace rq::shell {
 struct SchemaFact {
   std::string kind, name, text;
 };
-// Its parameter is the table, and its rows are SchemaFacts.
+// Its parameter is a table, and its rows are SchemaFacts.
 std::string_view backfill_schema_query();
 
 inline constexpr std::string_view kRowid = "rowid";
@@ -23,6 +23,9 @@ struct BackfillPlan {
   std::string key;       // the column of the range; kRowid also for its aliases, and if there is none
   std::string obstacle;  // why the statement must run as one batch; empty: it can be split
 };
-BackfillPlan plan_backfill(std::string_view table, std::string_view statement, std::vector<SchemaFact> facts);
+// `target_facts` are those of changed_table(statement).
+BackfillPlan plan_backfill(std::string_view table, std::string_view statement, std::vector<SchemaFact> facts,
+                           std::vector<SchemaFact> target_facts = {});
+std::string changed_table(std::string_view statement);  // empty: none
 
 }  // namespace rq::shell

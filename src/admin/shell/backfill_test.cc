@@ -36,6 +36,8 @@ TEST(BackfillPlan, AcceptsDamagedStatements) {
       ":last",
       "WITH w AS ( SELECT 1 ) DELETE FROM u WHERE a IN ( SELECT oid FROM t WHERE oid BETWEEN :first AND :last )",
       "INSERT INTO u SELECT max ( a ) FROM t WHERE oid BETWEEN :first AND :last GROUP BY oid ON CONFLICT DO NOTHING",
+      "INSERT INTO u ( oid ) SELECT t . * FROM t LEFT JOIN u x USING ( oid ) WHERE t . oid BETWEEN :first AND :last "
+      "AND oid NOT IN ( SELECT oid FROM u WHERE u . oid = t . oid )",
       "CREATE TRIGGER x UPDATE OF a ON t BEGIN UPDATE t SET b = 1 WHERE oid = NEW . oid ; END"};
   std::mt19937 random(1);  // NOLINT(cert-msc32-c,cert-msc51-cpp,bugprone-random-generator-seed): repeatable
   const auto damaged = [&] {
@@ -49,7 +51,8 @@ TEST(BackfillPlan, AcceptsDamagedStatements) {
   int split = 0;
   for (int round = 0; round < 5000; ++round) {
     const std::string statement = damaged();
-    const BackfillPlan plan = plan_backfill("t", statement, {{"view", "v", damaged()}, {"trigger", "t", damaged()}});
+    const BackfillPlan plan = plan_backfill("t", statement, {{"view", "v", damaged()}, {"trigger", "t", damaged()}},
+                                            {{"stores", "rowid", "numeric"}});
     if (!plan.obstacle.empty()) continue;
     ++split;
     EXPECT_NE(statement.find(":last"), std::string::npos) << statement;

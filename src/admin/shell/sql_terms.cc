@@ -29,33 +29,6 @@ std::vector<Terms> clauses(Terms statement, std::string_view keyword) {
   return found;
 }
 
-std::vector<Terms> conjuncts(Terms terms) {
-  std::vector<Terms> found;
-  std::size_t begin = 0, cases = 0, betweens = 0;
-  for (std::size_t at = 0; at <= terms.size(); ++at) {
-    const std::string_view word = word_at(terms, at);
-    if (word == "case") ++cases;
-    if (word == "end" && cases > 0) --cases;
-    if (at < terms.size()) {
-      if (cases > 0) continue;
-      if (word == "or") return {};
-      if (word == "between") ++betweens;
-      if (word != "and") continue;
-      if (betweens > 0) {
-        --betweens;
-        continue;
-      }
-    }
-    const Terms part = terms.subspan(begin, at - begin);
-    begin = at + 1;
-    if (part.size() == 1 && part[0].word == "(" && !is_query(part[0]))
-      append_all(found, conjuncts(part[0].items));
-    else if (!part.empty())
-      found.push_back(part);
-  }
-  return found;
-}
-
 Source source_of(Terms item) {
   if (item.size() > 2 && item[1].word == ".") item = item.subspan(2);
   const Terms rest = terms_from(item, word_at(item, 1) == "as" ? 2 : 1);
@@ -85,7 +58,8 @@ std::vector<Term> parse(std::string_view sql) {
     } else if (token == "conflict" && last == "on") {
       level.back() = {.word = "on conflict"};
     } else {
-      level.push_back({.word = quoted ? "" : token, .name = sql::TokenCursor(token).take_name().value_or(token)});
+      const std::string word = quoted ? std::string(token.starts_with('\'') ? "'" : "") : token;
+      level.push_back({.word = word, .name = sql::TokenCursor(token).take_name().value_or(token)});
     }
   }
   std::vector<Term>& statement = levels.front();
@@ -123,12 +97,39 @@ bool is_query(const Term& group) {
   return !group.items.empty() && find(group.items, {"select", "with", "values"}) == 0;
 }
 
+std::vector<Terms> conjuncts(Terms expression) {
+  std::vector<Terms> found;
+  std::size_t begin = 0, cases = 0, betweens = 0;
+  for (std::size_t at = 0; at <= expression.size(); ++at) {
+    const std::string_view word = word_at(expression, at);
+    if (word == "case") ++cases;
+    if (word == "end" && cases > 0) --cases;
+    if (at < expression.size()) {
+      if (cases > 0) continue;
+      if (word == "or") return {};
+      if (word == "between") ++betweens;
+      if (word != "and") continue;
+      if (betweens > 0) {
+        --betweens;
+        continue;
+      }
+    }
+    const Terms part = expression.subspan(begin, at - begin);
+    begin = at + 1;
+    if (part.size() == 1 && part[0].word == "(" && !is_query(part[0]))
+      append_all(found, conjuncts(part[0].items));
+    else if (!part.empty())
+      found.push_back(part);
+  }
+  return found;
+}
+
 std::vector<Terms> conditions(Terms statement) {
   return conjuncts(clause(statement.first(find(statement, {"on conflict"})), "where"));
 }
 
 std::optional<Column> column(Terms terms) {
-  if (terms.size() % 2 == 0 || terms.size() > 5 || has(terms, "(")) return std::nullopt;
+  if (terms.size() % 2 == 0 || terms.size() > 5 || has(terms, "(") || terms.back().word == "'") return std::nullopt;
   for (std::size_t at = 1; at < terms.size(); at += 2)
     if (terms[at].word != ".") return std::nullopt;
   return Column{.qualifier = terms.size() > 1 ? terms[terms.size() - 3].name : "", .name = terms.back().name};

@@ -14,7 +14,7 @@
 namespace rq::shell::terms {
 
 struct Term {
-  std::string word;              // in lower case; empty if it is quoted, and "(" for a group
+  std::string word;              // in lower case; empty for a quoted name, "'" for a string, and "(" for a group
   std::string name = {};         // in lower case, without quotes
   std::vector<Term> items = {};  // of a group
 };
@@ -32,7 +32,9 @@ Terms clause(Terms statement, std::string_view keyword);       // the first one,
 
 bool is_query(const Term& group);
 
-// The conditions of WHERE that every row of the statement meets. None is empty.
+// The conditions that must all hold for the expression to be true. None is empty.
+std::vector<Terms> conjuncts(Terms expression);
+// Those of WHERE.
 std::vector<Terms> conditions(Terms statement);
 
 struct Column {
