@@ -38,6 +38,12 @@ func calledThroughPool() bool {
 	return releasesConnection[strings.TrimPrefix(poolCallers.nearest(), "database/sql.")]
 }
 
+// goroutineID takes the number from a stack trace, which begins with "goroutine 18 [running]". Go never reuses it.
+func goroutineID() string {
+	var trace [32]byte
+	return strings.Fields(string(trace[:runtime.Stack(trace[:], false)]))[1]
+}
+
 var poolCallers = callerSearch{matches: func(function string) bool {
 	_, found := releasesConnection[strings.TrimPrefix(function, "database/sql.")]
 	return found

@@ -51,6 +51,6 @@ func (c *connector) initialize(ctx context.Context, connection *conn) error {
 	if connection.inTransaction() {
 		return errors.New("the statements of NewConnector leave a transaction open; end them with COMMIT")
 	}
-	connection.hadForeignKeys = false // these statements are the settings of the pool
+	connection.isReady = true
 	return nil
 }

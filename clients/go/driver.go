@@ -31,19 +31,21 @@ type conn struct {
 	lastContext context.Context // of a statement; database/sql passes none when it discards the connection
 
 	keepsTransaction bool // the latest one was begun with SQL on the sql.DB, which single_connection allows
-	hadForeignKeys   bool // before a script that may have turned them off
-	owesForeignKeys  bool // it has returned to the pool since
+	isReady          bool // the connector's statements have run, which are the settings of the pool
+	keys             foreignKeyState
 }
 
 // IsValid makes the pool close a connection that comes back with a transaction, which its next user would continue.
-func (c *conn) IsValid() bool { return !c.inTransaction() || c.keepsTransaction }
+func (c *conn) IsValid() bool {
+	c.returnToPool()
+	return !c.inTransaction() || c.keepsTransaction
+}
 
 // ResetSession does the same for wrappers that hide IsValid.
 func (c *conn) ResetSession(context.Context) error {
 	if !c.IsValid() {
 		return driver.ErrBadConn
 	}
-	c.owesForeignKeys = c.hadForeignKeys
 	return nil
 }
 
@@ -51,7 +53,7 @@ func (c *conn) Close() error {
 	defer c.pool.remove(c)
 	defer c.link.close()
 	if c.inTransaction() && c.keepsTransaction { // as after SetConnMaxLifetime
-		c.pool.lose(c.tx)
+		c.pool.lose(c.tx, true)
 	}
 	return boundTx{c, c.lastContext}.Rollback()
 }
@@ -172,7 +174,7 @@ func (s *stmt) QueryContext(ctx context.Context, arguments []driver.NamedValue) 
 	if err != nil {
 		return nil, err
 	}
-	return &rows{reply: last, scansAny: s.conn.scansAny}, nil
+	return &rows{reply: last, scansAny: s.conn.scansAny, parsesAllTimes: s.conn.parsesAllTimes}, nil
 }
 
 func (s *stmt) Exec(values []driver.Value) (driver.Result, error) {
@@ -193,21 +195,21 @@ func (s *stmt) run(ctx context.Context, arguments []driver.NamedValue) (*reply, 
 	if c.inTransaction() {
 		return s.runEach(ctx, bodies)
 	}
-	hadForeignKeys := false
-	if err = c.start(ctx); err == nil && mayChangeForeignKeys(s.statements) {
-		hadForeignKeys, err = c.enforcesForeignKeys(ctx)
+	risksForeignKeys := false
+	if err = c.start(ctx); err == nil {
+		risksForeignKeys, err = c.beforeScript(ctx, s.statements)
 	}
 	if err != nil {
 		return nil, err
 	}
 	last, err := s.runEach(ctx, bodies)
-	if hadForeignKeys && (err != nil || !hasOnlyPragmas(s.statements)) {
-		c.hadForeignKeys = true
+	if risksForeignKeys {
+		c.afterScript(s.statements, err != nil)
 	}
 	if err == nil && c.inTransaction() && s.throughPool() {
 		if c.keepsTransaction = c.singleConnection; !c.keepsTransaction {
 			last.values.close()
-			c.pool.lose(c.tx)
+			c.pool.lose(c.tx, false)
 			err = newError(nameMisuse, "the SQL left a transaction open, which was rolled back, because the next "+
 				"statement may use another connection of the pool; "+transactionAdvice)
 		}
@@ -229,11 +231,11 @@ func (s *stmt) runEach(ctx context.Context, bodies [][]byte) (last *reply, err e
 
 func (s *stmt) runOne(ctx context.Context, statement *statement, body []byte) (*reply, error) {
 	if !s.conn.inTransaction() {
-		if intercepted, err := s.conn.pool.intercept(statement, s.throughPool); intercepted {
+		if intercepted, err := s.conn.pool.intercept(statement, s.throughPool, s.conn.singleConnection); intercepted {
 			return &reply{}, err
 		}
 	}
-	return s.conn.execute(ctx, statement, body)
+	return s.conn.executeGuarded(ctx, statement, body)
 }
 
 func unnamed(values []driver.Value) []driver.NamedValue {

@@ -63,6 +63,34 @@ func TestValuesKeepTheirType(t *testing.T) {
 	}
 }
 
+func TestParseTimeCoversTheVariantsOfTimeTypes(t *testing.T) {
+	db, parsing := open(t), openWith(t, "parse_time=all")
+	instant := time.Date(2026, 1, 2, 3, 4, 5, 678_000_000, time.UTC)
+	const text = "2026-01-02 03:04:05.678+00:00"
+	for _, declared := range []string{"TIMESTAMPTZ", "timestamp(6)", "timestamptz (3)", "DATETIME(6)",
+		"timestamp with time zone", "TIMESTAMP WITHOUT TIME ZONE"} {
+		_, err := db.Exec("DROP TABLE t; CREATE TABLE t(at "+declared+"); INSERT INTO t VALUES(?), (?), (?), (?)",
+			instant, "2026-01-02T03:04:05.678Z", "2026-01-02 05:04:05.678+02", instant.UnixMilli())
+		check(t, err)
+		expect(t, db, text, "SELECT at FROM t")
+		for row := 1; row <= 4; row++ {
+			var at time.Time
+			if check(t, parsing.QueryRow("SELECT at FROM t WHERE rowid = ?", row).Scan(&at)); !at.Equal(instant) {
+				t.Error(declared, row, at)
+			}
+		}
+		for _, query := range []string{"SELECT at FROM t", "SELECT at FROM t LIMIT 0"} {
+			rows, err := parsing.Query(query)
+			check(t, err)
+			columns, err := rows.ColumnTypes()
+			check(t, closeRows(rows, err))
+			if columns[0].ScanType() != timeType || columns[0].DatabaseTypeName() != upper(declared) {
+				t.Error(query, declared, columns[0].ScanType(), columns[0].DatabaseTypeName())
+			}
+		}
+	}
+}
+
 func TestParameters(t *testing.T) {
 	db := open(t)
 	expect(t, db, "bab", "SELECT $2 || $1 || $2", "a", "b")

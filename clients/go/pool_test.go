@@ -8,6 +8,7 @@ import (
 	"os"
 	"reflect"
 	"testing"
+	"time"
 )
 
 const orphan = "INSERT INTO t(parent) VALUES(404)"
@@ -140,6 +141,58 @@ func TestEachRefusedTransactionMustEndOnEveryConnection(t *testing.T) {
 	check(t, exec(db, "ROLLBACK"))
 	check(t, execPrepared(insert))
 	expect(t, db, "prepared,script,prepared", "SELECT group_concat(v) FROM t")
+}
+
+func inGoroutine(db *sql.DB, query string) error {
+	done := make(chan error)
+	go func() { done <- exec(db, query) }()
+	return <-done
+}
+
+// openWithClock also returns a function that moves the start of the pool's refusals by the time that it is given.
+func openWithClock(t *testing.T, options string) (*sql.DB, func(time.Duration)) {
+	c, err := NewConnector(os.Getenv("RQLITEPP_TEST_URL") + "?" + options)
+	check(t, err)
+	db, p := sql.OpenDB(c), &c.(*connector).pool
+	t.Cleanup(func() { db.Close() })
+	return db, func(shift time.Duration) { p.lostSince = p.lostSince.Add(shift) }
+}
+
+func TestARefusedBeginStopsOnlyItsOwnGoroutinePermanently(t *testing.T) {
+	observer := open(t)
+	db, shift := openWithClock(t, "")
+	expectError(t, exec(db, "BEGIN"), "db.Begin")
+	shift(time.Hour)
+	expectError(t, inGoroutine(db, "INSERT INTO t(v) VALUES('worker')"), "not executed")
+	shift(-time.Hour - sharedRefusalTime)
+	for _, begin := range []string{"BEGIN", "SAVEPOINT a"} { // as from a handler that is called again and again
+		expectError(t, inGoroutine(db, begin), "db.Begin")
+		check(t, inGoroutine(db, "INSERT INTO t(v) VALUES('other')"))
+		expectError(t, inGoroutine(db, "ROLLBACK"), "no transaction is active")
+		expectError(t, exec(db, "DELETE FROM t"), "not executed")
+	}
+	check(t, exec(db, "ROLLBACK"))
+	check(t, exec(db, "INSERT INTO t(v) VALUES('own')"))
+	expect(t, observer, "other,other,own", "SELECT group_concat(v) FROM t")
+}
+
+func TestAnotherGoroutineCannotEndARefusedTransaction(t *testing.T) {
+	db := open(t)
+	expectError(t, exec(db, "BEGIN"), "db.Begin")
+	_ = inGoroutine(db, "ROLLBACK") // its result depends on the time
+	check(t, inGoroutine(db, "DELETE FROM t"))
+	expectError(t, exec(db, "DELETE FROM t"), "not executed")
+}
+
+func TestALostSharedTransactionStopsAllGoroutines(t *testing.T) {
+	open(t)
+	db, shift := openWithClock(t, "single_connection=on")
+	check(t, exec(db, "BEGIN"))
+	db.SetMaxIdleConns(0)
+	shift(-time.Hour)
+	expectError(t, inGoroutine(db, "DELETE FROM t"), "not executed")
+	check(t, inGoroutine(db, "ROLLBACK"))
+	check(t, exec(db, "DELETE FROM t"))
 }
 
 func TestASetupAndATxMayBeginWithSQL(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"strings"
 )
 
 const windowBytes = 32 << 10
@@ -23,6 +24,8 @@ type rows struct {
 
 	scanTypes []reflect.Type
 	scansAny  bool // as in Release 4
+
+	parsesAllTimes bool
 }
 
 func (r *rows) Columns() []string { return r.reply.Columns }
@@ -61,7 +64,7 @@ func (r *rows) scan(s *scanner, row []driver.Value) (found bool) {
 		return false
 	}
 	for i, more := 0, s.first('[', ']'); more; i, more = i+1, s.next(']') {
-		if value := decode(s, r.declaredType(i)); i < len(row) {
+		if value := decode(s, r.decodedType(i)); i < len(row) {
 			row[i] = value
 		}
 	}
@@ -94,7 +97,7 @@ func (r *rows) ColumnTypeScanType(column int) reflect.Type {
 	}
 	if r.scanTypes == nil {
 		r.scanTypes = make([]reflect.Type, len(r.Columns()))
-		all, row := rows{reply: r.reply}, make([]driver.Value, len(r.Columns()))
+		all, row := rows{reply: r.reply, parsesAllTimes: r.parsesAllTimes}, make([]driver.Value, len(r.Columns()))
 		for all.Next(row) == nil { // the application gets an error when it reaches that row
 			for i, value := range row {
 				r.scanTypes[i] = widen(r.scanTypes[i], value)
@@ -102,9 +105,19 @@ func (r *rows) ColumnTypeScanType(column int) reflect.Type {
 		}
 	}
 	if r.scanTypes[column] == nil {
-		return declaredScanType(r.declaredType(column))
+		return declaredScanType(r.decodedType(column))
 	}
 	return r.scanTypes[column]
+}
+
+// decodedType needs an option for types such as TIMESTAMPTZ and datetime(6). The driver does not learn what a value is
+// scanned into, and released programs get the stored text of such a column.
+func (r *rows) decodedType(column int) string {
+	declared := r.declaredType(column)
+	if r.parsesAllTimes && (strings.HasPrefix(declared, "timestamp") || strings.HasPrefix(declared, "datetime")) {
+		return extendedTime
+	}
+	return declared
 }
 
 func (r *rows) declaredType(column int) string {

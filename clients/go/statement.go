@@ -20,6 +20,8 @@ type statement struct {
 	savepoint  string   // if the verb takes one; in upper case
 	parameters []string // by position, as written; empty where ?NNN has left a gap
 
+	foreignKeys string // "ON" or "OFF" if it is a PRAGMA that sets them
+
 	isPlain      bool // a well-formed COMMIT, ROLLBACK, or BEGIN that takes no lock: it need not be sent at once
 	isConcurrent bool // it makes its transaction a concurrent one
 }
@@ -84,6 +86,9 @@ func examine(sql string, tokens []string) *statement {
 	savepoint := upper(unquote(tokens[len(tokens)-1]))
 	s := &statement{sql: sql, verb: verbOf(tokens), savepoint: savepoint, parameters: parametersOf(tokens)}
 	s.isPlain = s.controlsTransaction() && plainPattern.MatchString(upper(strings.Join(tokens, " ")))
+	if s.verb == "PRAGMA" {
+		s.foreignKeys = foreignKeysSetBy(tokens)
+	}
 	for i := 0; i < len(tokens) && oneOf(s.verb, "BEGIN", "PRAGMA"); i++ {
 		s.isConcurrent = s.isConcurrent || upper(tokens[i]) == "CONCURRENT"
 	}

@@ -20,7 +20,7 @@ var (
 )
 
 const optionNames = "failover_timeout, statement_timeout, level, replay, transaction_mode, foreign_keys, " +
-	"single_connection, scan_type, ca, cert, key"
+	"foreign_keys_after_script, single_connection, scan_type, parse_time, ca, cert, key"
 
 const readCommitted = "read_committed"
 
@@ -39,6 +39,9 @@ type settings struct {
 	foreignKeys      bool     // the URL turns them on
 	singleConnection bool
 	scansAny         bool
+	parsesAllTimes   bool
+
+	foreignKeysAfterScript string // empty: guard
 }
 
 // parseURL never repeats the URL in an error, because it may contain a password.
@@ -133,10 +136,14 @@ func (s *settings) set(name, value string) (err error) {
 	case "foreign_keys":
 		s.foreignKeys, err = parseSwitch(name, value)
 		s.pragmas = append(s.pragmas, fmt.Sprint("PRAGMA foreign_keys=", s.foreignKeys))
+	case "foreign_keys_after_script":
+		s.foreignKeysAfterScript, err = value, checkChoice(name, value, "guard", "keep", "restore")
 	case "single_connection":
 		s.singleConnection, err = parseSwitch(name, value)
 	case "scan_type":
 		s.scansAny, err = value == "any", checkChoice(name, value, "nullable", "any")
+	case "parse_time":
+		s.parsesAllTimes, err = value == "all", checkChoice(name, value, "basic", "all")
 	case "ca", "cert", "key":
 	default:
 		err = fmt.Errorf("unknown option %s; the options are %s", name, optionNames)

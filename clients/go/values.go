@@ -149,8 +149,11 @@ func appendString(body []byte, text string) []byte {
 	return append(append(body, text[begin:]...), '"')
 }
 
+// extendedTime stands for any type of a date and time with parse_time=all. No declared type is in upper case.
+const extendedTime = "TIME"
+
 func isTimeType(declared string) bool {
-	return declared == "date" || declared == "datetime" || declared == "timestamp"
+	return declared == "date" || declared == "datetime" || declared == "timestamp" || declared == extendedTime
 }
 
 // decode reads a value of a row. It takes the declared type of the column in lower case.
@@ -194,6 +197,11 @@ func decodeInteger(integer int64, declared string) driver.Value {
 func decodeText(text, declared string) driver.Value {
 	for i := 0; isTimeType(declared) && i < len(timeFormats); i++ {
 		if parsed, err := time.ParseInLocation(timeFormats[i], strings.TrimSuffix(text, "Z"), time.UTC); err == nil {
+			return parsed
+		}
+	}
+	if declared == extendedTime { // PostgreSQL omits the minutes of an offset
+		if parsed, err := time.Parse("2006-01-02 15:04:05.999999999-07", text); err == nil {
 			return parsed
 		}
 	}

@@ -30,6 +30,11 @@ def test_go():
         run_go_tests(cluster.start().leader().http_addr)
 
 
+def test_go_keeps_child_rows_if_only_the_url_enforces_foreign_keys():
+    with Cluster(1) as cluster:
+        run_go_tests(cluster.start().leader().http_addr, "TestNoActionRuns")
+
+
 def test_go_ping_needs_a_quorum():
     with Cluster(2, SHORT_TIMEOUTS) as cluster:
         leader, follower = cluster.start().leader(), cluster.followers()[0]
