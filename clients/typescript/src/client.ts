@@ -121,7 +121,7 @@ export class PooledClient extends Queries implements Client {
   protected withSession<T>(statements: Bound[], work: (session: Session) => Promise<T>): Promise<T> {
     const purpose = statements.some(({ verb }) => verb === "PRAGMA") ? "pragma" : purposeOf(statements);
     return this.#borrow(purpose, statements[0]?.signal, (session) =>
-      keepingForeignKeys(session, statements, this.#settings.foreignKeys, work),
+      keepingForeignKeys(session, statements, this.#settings, work),
     );
   }
 

@@ -3,6 +3,7 @@
 import { setImmediate as yieldToEventLoop } from "node:timers/promises";
 import type { InArgs, InStatement, IntMode, ResultSet, Row } from "./api";
 import { RqliteBatchError } from "./errors";
+import { checkedForActions } from "./foreign_keys";
 import { type Outcome, resultSetOf, rowsOf } from "./results";
 import type { Session } from "./session";
 import { Spool } from "./spool";
@@ -59,7 +60,8 @@ async function runAll(session: Session, statements: Bound[], into?: Spool, index
   const outcomes: Outcome[] = [];
   while (outcomes.length < statements.length) {
     const done = outcomes.length;
-    const group = firstGroup(statements.slice(done, done + (session.inTransaction ? GROUP_STATEMENTS_MAX : 1)));
+    let group = firstGroup(statements.slice(done, done + (session.inTransaction ? GROUP_STATEMENTS_MAX : 1)));
+    if (session.foreignKeys === "guarded") group = await checkedForActions(session, group, indexes?.[done]);
     const reply = await session.execute(group, into);
     if (reply.code) {
       const index = indexes?.[done + reply.results.length - 1];

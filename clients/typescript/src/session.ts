@@ -64,6 +64,7 @@ export class Session {
     private readonly unsettled: Unsettled = new Set(),
     public token = "",
     public owesForeignKeys = false, // it turns them on before its next statement outside of a transaction
+    public foreignKeys = "", // "ON" or "OFF" as the latest PRAGMA has set them, or "guarded": on, without their actions
   ) {
     this.#cluster = new Cluster(settings);
     this.#link = new Link(settings, this.#cluster.choice.watch(settings));
@@ -105,7 +106,11 @@ export class Session {
       const deadline = this.#deadline(signal);
       if (!this.#tx) await this.#prepareFor(deadline, first);
       const tx = this.#tx;
-      if (!tx) return this.#autocommit(deadline, first, into);
+      if (!tx) {
+        const reply = await this.#autocommit(deadline, first, into);
+        if (first.foreignKeys && !reply.code) this.foreignKeys = first.foreignKeys;
+        return reply;
+      }
       if (first.isPlain && !tx.hasBegun) {
         tx.hasBegun = true;
         tx.unsentBegin = first;

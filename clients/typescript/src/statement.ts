@@ -30,6 +30,7 @@ export interface Statement {
   controlsTransaction: boolean;
   isPlain: boolean; // a well-formed COMMIT, ROLLBACK, or BEGIN that takes no lock: it need not be sent immediately
   isConcurrent: boolean; // it makes its transaction a concurrent one
+  foreignKeys: string; // "ON" or "OFF" if it is a PRAGMA that sets them
 }
 
 /** Omits empty statements. Calls with the same text can share the result. */
@@ -85,7 +86,14 @@ function examine(sql: string, tokens: string[]): Statement {
     controlsTransaction,
     isPlain: controlsTransaction && PLAIN.test(tokens.join(" ")),
     isConcurrent: ["BEGIN", "PRAGMA"].includes(verb) && tokens.map(upper).includes("CONCURRENT"),
+    foreignKeys: verb === "PRAGMA" ? foreignKeysSetBy(tokens) : "",
   };
+}
+
+function foreignKeysSetBy(tokens: string[]): string {
+  const [name, , value] = tokens.slice(tokens[2] === "." ? 3 : 1).map((token) => upper(unquote(token)));
+  if (name !== "FOREIGN_KEYS" || value === undefined) return "";
+  return ["ON", "TRUE", "YES", "1"].includes(value) ? "ON" : "OFF";
 }
 
 function verbOf(tokens: string[]): string {

@@ -6,7 +6,10 @@ import { asError, RqliteError } from "./errors";
 
 const URL_PATTERN = /^rqlite(s?):\/\/(?:([^/?#]*)@)?([^/?#@]+)(?:\/([^/?#@]*)\/?)?(?:\?([^#]*))?$/i;
 const HOST_PATTERN = /^(\[[0-9a-f:.]+\]|[\w.-]+)(?::(\d{1,5}))?$/i;
-const OPTIONS = "failover_timeout statement_timeout level replay transaction_mode foreign_keys ca cert key".split(" ");
+const OPTIONS = (
+  "failover_timeout statement_timeout level replay transaction_mode foreign_keys foreign_keys_after_script " +
+  "ca cert key"
+).split(" ");
 const MODES = ["deferred", "immediate", "exclusive", "concurrent", "read_committed"];
 const UNITS_MS: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 const TIMER_MAX_MS = 2 ** 31 - 1; // a longer timer fires immediately
@@ -26,6 +29,7 @@ export interface Settings {
   level: string;
   replay: boolean;
   foreignKeys: boolean;
+  foreignKeysAfterScript: string;
   transactionMode: string | undefined;
 }
 
@@ -52,6 +56,7 @@ export function parseUrl(url: string): Settings {
     level: choice(options, "level", ["linearizable", "strong", "weak", "none", "auto"]) ?? "linearizable",
     replay: isOn(options, "replay"),
     foreignKeys: isOn(options, "foreign_keys"),
+    foreignKeysAfterScript: choice(options, "foreign_keys_after_script", ["guard", "keep", "restore"]) ?? "guard",
     transactionMode: choice(options, "transaction_mode", MODES),
   };
 }

@@ -42,6 +42,7 @@ function bindText(text: string, args: InArgs, signal?: AbortSignal): Bound[] {
       controlsTransaction,
       isPlain,
       isConcurrent,
+      foreignKeys: statement.foreignKeys,
       json,
       signal,
     });

@@ -71,6 +71,71 @@ test("foreign keys stay as the application sets them", async () => {
   }
 });
 
+const [OFF, ON] = ["PRAGMA foreign_keys=OFF", "PRAGMA foreign_keys=ON"];
+const PREPARE = `${OFF}; CREATE TABLE copy(id INTEGER PRIMARY KEY); INSERT INTO copy SELECT id FROM users`;
+const SWAP = "DROP TABLE users; ALTER TABLE copy RENAME TO users";
+const orders = (client) => one(client, "SELECT count(*) FROM orders WHERE user = 1");
+
+async function withOrders(options) {
+  const client = await newClient(options);
+  await client.migrate([
+    `DROP TABLE IF EXISTS orders; DROP TABLE IF EXISTS users; DROP TABLE IF EXISTS copy;
+    CREATE TABLE users(id INTEGER PRIMARY KEY);
+    CREATE TABLE orders(id INTEGER PRIMARY KEY, user REFERENCES users ON DELETE CASCADE ON UPDATE SET NULL,
+      previous REFERENCES orders ON DELETE RESTRICT);
+    INSERT INTO users VALUES(1); INSERT INTO orders(user) VALUES(1), (1)`,
+  ]);
+  return client;
+}
+
+for (const script of [PREPARE, `pragma main.'FOREIGN_KEYS'(no); BEGIN; SELECT typo; COMMIT; ${ON}`]) {
+  test(`no action runs after ${script}`, async () => {
+    const client = await withOrders();
+    await client.executeMultiple(script).catch((error) => assert.match(error.message, /typo/));
+    const cascade = "CREATE TABLE notes(parent REFERENCES t ON DELETE CASCADE)";
+    for (const sql of [
+      "DROP TABLE users",
+      "DELETE FROM users",
+      "REPLACE INTO users VALUES(1)",
+      "UPDATE users SET id=2",
+    ]) {
+      for (const call of [
+        () => client.execute(sql),
+        () => client.executeMultiple(`PRAGMA automatic_index=ON; BEGIN; ${OFF}; ${sql}; COMMIT`),
+        () => client.batch(["INSERT INTO t DEFAULT VALUES", "SELECT 1", sql]),
+        () => client.batch([cascade, "DELETE FROM t"]),
+        () => client.runTransaction((tx) => tx.execute(sql), "read_committed"),
+        () => client.connect().then((connection) => connection.execute(sql).finally(() => connection.close())),
+      ]) {
+        await assert.rejects(call, /foreign_keys_after_script/);
+      }
+    }
+    await assert.rejects(client.batch(["SELECT 1", "DELETE FROM typo"]), { statementIndex: 1 });
+    const insert = (id) => ["INSERT INTO orders(id) VALUES(?)", [id]];
+    const results = await client.batch([insert(8), insert(9), "DELETE FROM orders WHERE user IS NULL"]);
+    assert.equal(results[2].rowsAffected, 2);
+    assert.equal(await orders(client), 2);
+    await client.execute(ON);
+    await client.execute("DELETE FROM users");
+    assert.equal(await orders(client), 0);
+  });
+}
+
+for (const [options, ...scripts] of [
+  ["", PREPARE, "UPDATE copy SET id = id", `${SWAP}; ${ON}`],
+  ["", PREPARE, `${OFF}; ${SWAP}`, ON],
+  ["?foreign_keys_after_script=keep", PREPARE, SWAP, ON],
+  ["?foreign_keys_after_script=restore", PREPARE],
+]) {
+  test(`child rows survive, and actions then run: ${options} ${scripts.slice(1)}`, async () => {
+    const client = await withOrders(options);
+    for (const script of scripts) await client.executeMultiple(script);
+    assert.equal(await orders(client), 2);
+    await client.execute("DELETE FROM users");
+    assert.equal(await orders(client), 0);
+  });
+}
+
 test("a transaction cannot begin on the pool", async () => {
   const client = await newClient();
   for (const sql of ["BEGIN", "BEGIN IMMEDIATE", "SAVEPOINT a"]) {
