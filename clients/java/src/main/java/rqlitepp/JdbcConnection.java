@@ -15,12 +15,17 @@ import java.util.concurrent.Executor;
 /** Threads may share it, but then also share its transaction. The monitor guards the session. */
 final class JdbcConnection extends ConnectionDefaults {
     private static final List<String> WITHOUT_BEGIN = List.of("BEGIN", "COMMIT", "ROLLBACK", "VACUUM");
+    private static final String LOST = "the transaction was rolled back, because its connection returned to the pool "
+            + "after BEGIN or SAVEPOINT; send ROLLBACK, and use setAutoCommit(false) on one Connection, or a pool of "
+            + "one connection with single_connection=on";
 
     final Settings settings;
     final Compatibility compatibility = new Compatibility(this);
 
     private final Session session;
     private final ForeignKeys foreignKeys;
+    /** Null until a pool has marked the beginning or the end of a request. */
+    private Pool pool;
     private boolean autoCommit = true;
     private boolean readOnly;
     private int isolation;
@@ -82,8 +87,7 @@ final class JdbcConnection extends ConnectionDefaults {
         lastCallWasOutside = autoCommit && !session.inTransaction();
         spansRequests &= session.inTransaction();
         try {
-            foreignKeys.restore(deadline);
-            return foreignKeys.areAtRisk(deadline, script);
+            return foreignKeys.beforeScript(deadline, script);
         } catch (Failure e) {
             throw report(deadline, e);
         }
@@ -91,6 +95,22 @@ final class JdbcConnection extends ConnectionDefaults {
 
     synchronized void afterScript(List<Sql> script, boolean hasFailed) {
         foreignKeys.afterScript(script, hasFailed);
+    }
+
+    /** Precedes the executions of one statement. Returns false for the ROLLBACK of a transaction that was lost. */
+    synchronized boolean admit(Deadline deadline, JdbcStatement.Call call) throws SQLException {
+        try {
+            if (pool != null && autoCommit && !session.inTransaction() && pool.intercepts(call.sql())) {
+                if (call.sql().verb().equals("ROLLBACK")) {
+                    return false;
+                }
+                throw Failure.aborted("other", LOST);
+            }
+            foreignKeys.checkForActions(deadline, call);
+            return true;
+        } catch (Failure e) {
+            throw report(deadline, e);
+        }
     }
 
     /** As {@link Session#executeBatch}. */
@@ -110,7 +130,11 @@ final class JdbcConnection extends ConnectionDefaults {
             if (mayBegin && !session.inTransaction() && isTransactional(sql)) {
                 session.run(deadline, "BEGIN " + nextMode(sql));
             }
-            return session.execute(deadline, sql, body);
+            Reply reply = session.execute(deadline, sql, body);
+            if (sql.verb().equals("PRAGMA") && !session.inTransaction() && reply.last().code.isEmpty()) {
+                foreignKeys.observe(sql);
+            }
+            return reply;
         } catch (Failure e) {
             throw report(deadline, e);
         }
@@ -254,21 +278,28 @@ final class JdbcConnection extends ConnectionDefaults {
         }
     }
 
+    @Override
+    public synchronized void beginRequest() {
+        pool = pool == null ? Pool.of(settings) : pool;
+        foreignKeys.takeFrom(pool);
+    }
+
     /**
      * A pool calls this when it gets the connection back. If that directly follows BEGIN, the application borrows a
      * connection for each statement, and the later ones must not commit by themselves.
      */
     @Override
     public synchronized void endRequest() throws SQLException {
-        foreignKeys.returnToPool();
+        pool = pool == null ? Pool.of(settings) : pool;
+        foreignKeys.returnTo(pool);
         spansRequests = session.inTransaction() && (spansRequests || lastCallWasOutside);
-        if (!spansRequests) {
-            end("ROLLBACK");
-        } else if (!settings.singleConnection) {
-            session.abandon("the transaction was rolled back, because its connection returned to the pool after BEGIN "
-                    + "or SAVEPOINT; send ROLLBACK, and use setAutoCommit(false) on one Connection, or a pool of one "
-                    + "connection with single_connection=on");
+        if (spansRequests && settings.singleConnection) {
+            return;
         }
+        if (spansRequests) {
+            pool.loseTransaction();
+        }
+        end("ROLLBACK");
     }
 
     @Override

@@ -148,6 +148,10 @@ class JdbcStatement extends StatementDefaults {
     /** The calls are executions of the same statement. */
     private void sendTogether(List<Call> calls, String body, boolean mayBegin) throws SQLException {
         Sql sql = calls.get(0).sql();
+        if (!connection.admit(running, calls.get(0))) {
+            take(calls.get(0), Reply.NONE);
+            return;
+        }
         Reply reply = calls.size() == 1 || connection.isTransactional(sql)
                 ? connection.execute(running, sql, body, mayBegin) : connection.executeBatch(running, sql, body);
         if (reply != null) {

@@ -379,13 +379,6 @@ final class Session {
         return Failure.named(Failure.UNKNOWN, "the outcome of " + of + " is unknown: " + why.getMessage());
     }
 
-    /** Rolls back an open transaction. Statements then fail with this message until ROLLBACK or COMMIT. */
-    void abandon(String message) {
-        if (transaction != null) {
-            abort(Failure.aborted("other", message));
-        }
-    }
-
     /** Ends the transaction, and returns the error for the application. */
     private Failure abort(Failure why) {
         String cause = why.name.equals(Failure.INTERRUPTED) ? "canceled" : "unavailable";
