@@ -22,6 +22,7 @@ STACKS = [
     "--for sqlalchemy --compatibility postgresql",
     "--for go --type jsonb=BLOB",
     "--for jdbc --time-zone Europe/Berlin --type uuid=BLOB",
+    "--for jdbc --time-zone Europe/Berlin --text-times",
     "--for prisma",
     "",
 ]
@@ -65,15 +66,17 @@ def move(node, stack):
     floats = ",".join(repr(number) for number in struct.unpack("2000d", dice.randbytes(16000))).replace("nan", "0")
     script += f"CREATE TABLE floats AS SELECT unnest('{{{floats}}}'::float8[]);"
     psql("postgres", "SET client_min_messages = error; DROP DATABASE IF EXISTS mydb; CREATE DATABASE mydb")
-    psql("mydb", script.replace(".123456", ".123") if re.search("jdbc|prisma", stack) else script)
+    has_milliseconds = re.search("jdbc|prisma", stack) and "--text-times" not in stack
+    psql("mydb", script.replace(".123456", ".123") if has_milliseconds else script)
     done = run(node, block("migrate/postgresql.md", "sh").replace(STACKS[0], stack))
     assert done.returncode == 0, done.stderr
     node.execute(*WRITES)
 
 
-def move_back(node, zone="UTC"):
+def move_back(node, zone="UTC", text_times=False):
     psql("postgres", "SET client_min_messages = error; DROP DATABASE IF EXISTS returned")
-    return run(node, block("migrate/back-to-postgresql.md", "sh").replace("UTC", zone))
+    commands = block("migrate/back-to-postgresql.md", "sh").replace("UTC", zone)
+    return run(node, commands.replace("=off", "=on") if text_times else commands)
 
 
 def contents(database):
@@ -89,7 +92,7 @@ def every_cell_and_sequence_returns():
             move(node, stack)
             if "jdbc" in stack:
                 node.execute("UPDATE tickets SET next_val = next_val + 1")
-            done = move_back(node, *re.findall(r"--time-zone (\S+)", stack))
+            done = move_back(node, *re.findall(r"--time-zone (\S+)", stack), text_times="--text-times" in stack)
         assert done.stdout.endswith("Copied.\n"), (stack, done.stderr)
         psql("mydb", ";".join(WRITES) + ("; SELECT nextval('tickets')" if "jdbc" in stack else ""))
         for returned, original in zip(contents("returned"), contents("mydb"), strict=True):

@@ -21,7 +21,7 @@ from .columns import Options
 from .dump import Dump, Refusal
 from .importer import Import
 from .letter_case import use_case_of_server
-from .stacks import PLAIN, STACKS
+from .stacks import JDBC_WITH_TEXT_TIMES, PLAIN, STACKS
 
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 CACHE_KIB = 256 * 1024  # for unique keys that arrive in random order, and for sorting
@@ -57,6 +57,11 @@ def argument_parser() -> argparse.ArgumentParser:
         help="for jdbc, the JVM's time zone; for django, TIME_ZONE if USE_TZ is False",
     )
     parser.add_argument(
+        "--text-times",
+        action="store_true",
+        help="for jdbc with compatibility=postgresql in its URL: store times as text, with their microseconds",
+    )
+    parser.add_argument(
         "--type",
         type=type_choice,
         action="append",
@@ -75,7 +80,7 @@ def argument_parser() -> argparse.ArgumentParser:
         choices=("postgresql", "postgres", "sqlite"),
         default="sqlite",
         metavar="postgresql",
-        help="for an application with compatibility=postgresql: indexes and checks know the case of all letters",
+        help="for Python with compatibility=postgresql: indexes and checks know the case of all letters",
     )
     return parser
 
@@ -89,7 +94,9 @@ def parse_arguments() -> tuple[str, Options]:
     arguments = parser.parse_args(words)
     if arguments.time_zone and arguments.stack not in ("jdbc", "django"):
         parser.error("--time-zone applies only to --for jdbc and --for django")
-    stack = STACKS.get(arguments.stack, PLAIN)
+    if arguments.text_times and arguments.stack != "jdbc":
+        parser.error("--text-times applies only to --for jdbc")
+    stack = JDBC_WITH_TEXT_TIMES if arguments.text_times else STACKS.get(arguments.stack, PLAIN)
     return arguments.file, Options(
         stack, arguments.time_zone, dict(arguments.type), arguments.table_checks, arguments.compatibility != "sqlite"
     )

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from .catalog import Table, Type
 from .dump import PG_DUMP, Refusal
-from .stacks import DIGITS_OF_REAL, JSON, SQLALCHEMY, Destination, Stack, unpadded
+from .stacks import DIGITS_OF_REAL, JDBC_WITH_TEXT_TIMES, JSON, SQLALCHEMY, Destination, Stack, unpadded
 from .values import NeedsText, Value, converter
 
 DECLARED = {
@@ -47,7 +47,9 @@ class Options:
             return declared
         if source.kind == "numeric" and "numeric" not in self.stack.declared:
             if source.modifiers[0] <= DIGITS_OF_REAL and source.modifiers[-1] > 0:
-                return "REAL"  # NUMERIC would store 5.00 as an integer, half of which is 2
+                declared = "REAL"  # NUMERIC would store 5.00 as an integer, half of which is 2
+                if self.stack is not JDBC_WITH_TEXT_TIMES:  # whose driver gives a BigDecimal the declared scale
+                    return declared
         return f"{declared}({', '.join(map(str, source.modifiers))})"
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from .catalog import Catalog, Table
 from .columns import Options
-from .stacks import DJANGO, JSON, PLAIN, STACKS, TEMPORAL
+from .stacks import DJANGO, INEXACT, JSON, PLAIN, STACKS, TEMPORAL
 from .values import FLOATS, INTEGERS
 
 DEPENDS_ON_STACK = (*TEMPORAL, *JSON, "uuid", "interval", "array", "real")
@@ -14,8 +14,7 @@ OPAQUE = "is PostgreSQL's text of the value, and is compared as text"
 CAUTIONS = {
     **dict.fromkeys((*INTEGERS, *FLOATS, *TEMPORAL, "boolean", "bytea", "text", "varchar", "uuid"), ""),
     **dict.fromkeys(JSON, "is compared as text, so the order of keys matters"),
-    "numeric": "arithmetic is not decimal: sums are inexact, 5.00 / 2 can be 2, and new values are not rounded; "
-    "store money as integer cents",
+    "numeric": INEXACT,
     "money": "is text with a currency symbol, so arithmetic gives wrong results; store money as integer cents",
     "char": "new values are not padded, and only COLLATE RTRIM ignores trailing spaces",
     "citext": "only COLLATE NOCASE ignores case, and only that of ASCII letters",

@@ -6,7 +6,7 @@ import re
 import struct
 import uuid
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from decimal import Context, Decimal
 
 from .dump import Refusal
@@ -19,6 +19,10 @@ JSON = ("json", "jsonb")
 DIGITS_OF_REAL = 15
 SQLALCHEMY_DEFAULT_SCALE = 10
 TRUNCATED = "truncated to milliseconds"
+INEXACT = (
+    "arithmetic is not decimal: sums are inexact, 5.00 / 2 can be 2, and new values are not rounded; "
+    "store money as integer cents"
+)
 
 
 @dataclass
@@ -70,15 +74,39 @@ def java_time(text: str, to: Destination) -> Value:
         iso = time.isoformat(timespec=unit).removesuffix(":00")
         return {"date": iso[:10], "time": iso[11:], "timestamp": iso, "timestamptz": iso + "Z"}[to.kind]
     time = to_milliseconds(text, to)
+    offset = java_offset(time, to)
+    if time.year < (1900 if offset else 1583):
+        raise NeedsText  # java.sql has other offsets before 1900, and the Julian calendar before 1583
+    return (time - EPOCH - offset) // datetime.timedelta(milliseconds=1)
+
+
+def java_text_time(text: str, to: Destination) -> Value:
+    """As the JDBC driver stores times with compatibility=postgresql."""
+    time = moment(text)
+    if to.kind == "timestamp" and (offset := java_offset(time, to)):
+        if time.year < 1900:
+            to.count("before 1900, for which java.sql has other offsets (read them with java.time)")
+        time -= offset
+    day, clock = time.isoformat(" ", "microseconds").rstrip("0").rstrip(".").split()
+    return {"date": day, "time": clock}.get(to.kind, f"{day} {clock}")
+
+
+def java_decimal(text: str, to: Destination) -> Value:
+    """With compatibility=postgresql, the driver could not write a longer fraction back."""
+    number = text if to.is_text else from_numeric(text)
+    if isinstance(number, float) and Context(prec=DIGITS_OF_REAL).create_decimal(text) != Decimal(text):
+        raise NeedsText
+    return number
+
+
+def java_offset(time: datetime.datetime, to: Destination) -> datetime.timedelta:
     zone = datetime.timezone.utc if to.kind == "timestamptz" else to.zone
     if zone is None:
         raise Refusal(f"JDBC stores a {to.kind} relative to the JVM's time zone; name it, as in --time-zone UTC")
     first, second = (time.replace(tzinfo=zone, fold=fold).utcoffset() or datetime.timedelta() for fold in (0, 1))
-    if time.year < (1900 if first else 1583):
-        raise NeedsText  # java.sql has other offsets before 1900, and the Julian calendar before 1583
     if first < second and to.kind == "timestamp":
         to.count("moved out of the hour that daylight saving time skips")
-    return (time - EPOCH - min(first, second)) // datetime.timedelta(milliseconds=1)
+    return min(first, second)
 
 
 def django_time(text: str, to: Destination) -> Value:
@@ -236,11 +264,25 @@ JDBC = Stack(
     cautions={
         **dict.fromkeys(
             TEMPORAL,
-            "compare it with java.sql values (java.time if declared as TEXT), never with CURRENT_TIMESTAMP",
+            "compare it with java.sql values (java.time if declared as TEXT), never with CURRENT_TIMESTAMP; "
+            "for compatibility=postgresql, import with --text-times",
         ),
+        "numeric": f"{INEXACT}; without compatibility=postgresql, every calculated amount is less than a BigDecimal",
         "uuid": "must be declared as BLOB for Hibernate, and as TEXT for setObject()",
     },
     has_sequence_tables=True,
+)
+
+JDBC_WITH_TEXT_TIMES = replace(
+    JDBC,
+    encoders=JDBC.encoders | dict.fromkeys(TEMPORAL, java_text_time) | {"numeric": java_decimal},
+    generators=PLAIN.generators,
+    cautions={
+        **JDBC.cautions,
+        **dict.fromkeys(TEMPORAL, "needs compatibility=postgresql in every JDBC URL"),
+        "numeric": "needs compatibility=postgresql in every JDBC URL; even then, new values are not rounded, and "
+        "arithmetic without a BigDecimal parameter is inexact; if declared as TEXT, it needs setString()",
+    },
 )
 
 GO = Stack(
