@@ -100,16 +100,10 @@ final class CompatibleValues {
         double real = amount.doubleValue();
         if (Math.abs(real) >= 1e15 && amount.compareTo(BigDecimal.valueOf(amount.longValue())) == 0) {
             return amount.longValue();
-        } else if (Double.isFinite(real) && amount.compareTo(shortest(real)) == 0) {
+        } else if (Double.isFinite(real) && amount.compareTo(BigDecimal.valueOf(real).round(DIGITS_OF_REAL)) == 0) {
             return real;
         }
         throw new SQLDataException("SQLite has no number for " + amount + "; round it to 15 digits", "22003");
-    }
-
-    /** Before Java 19, Double.toString() can have needless digits. */
-    private static BigDecimal shortest(double real) {
-        BigDecimal rounded = BigDecimal.valueOf(real).round(DIGITS_OF_REAL);
-        return rounded.doubleValue() == real ? rounded : BigDecimal.valueOf(real);
     }
 
     /** What setObject() binds for a constant of {@link Types}. A negative scale means none. */
@@ -147,8 +141,9 @@ final class CompatibleValues {
             return amount.setScale(JdbcResultSetMetaData.sizeIn(declared, 2), RoundingMode.HALF_UP);
         } else if (stored instanceof Double real) {
             BigDecimal rounded = amount.round(DIGITS_OF_REAL);
-            boolean isNoise = declared.matches("real|") && Math.abs(rounded.doubleValue() - real) <= 2 * Math.ulp(real);
-            return new BigDecimal((isNoise ? rounded : shortest(real)).stripTrailingZeros().toPlainString());
+            double error = declared.matches("real|") ? 2 * Math.ulp(real) : 0;
+            amount = Math.abs(rounded.doubleValue() - real) <= error ? rounded : amount;
+            return new BigDecimal(amount.stripTrailingZeros().toPlainString());
         }
         return amount;
     }

@@ -37,6 +37,7 @@ final class Expressions {
     private static final Pattern COMPARISON =
             Pattern.compile("(?<=^|[k&])[nasTDC](k?=|k?B[nasTDC]&)[nasTDC](?![x+*=])");
     private static final Pattern TIME_ARITHMETIC = Pattern.compile("[TDC][+*]|[+*][TDC]");
+    private static final int CHARACTERS_MAX = 500_000;
     private static final String CLOCK = " rtrim(rtrim(strftime('%s%%H:%%M:%%f', %s), '0'), '.')";
     private static final Map<String, Character> FUNCTIONS =
             Map.of("DATETIME", 'T', "DATE", 'D', "SUM", 's', "AVG", 's');
@@ -46,6 +47,8 @@ final class Expressions {
     final String text;
     /** Those of its words that may name a table, if the statement has a time. */
     final Set<String> names = new HashSet<>();
+    /** The pattern that the values of each column must match that is compared with a time. Names are in lower case. */
+    final Map<String, String> comparedColumns = new HashMap<>();
 
     private final String sql;
     private final Matcher token;
@@ -60,12 +63,12 @@ final class Expressions {
     /**
      * Each text begins with the white space and the comments before it.
      *
-     * @param plain without corrections, so that the copies of nested expressions do not multiply
-     * @param size SQL for the magnitude that its binary error is proportional to
+     * @param plain without the corrections that enclosing arithmetic makes needless
+     * @param size SQL for the magnitude that the binary error of `plain` is proportional to
      */
     private record Part(char kind, String text, String plain, String size) {
-        Part(char kind, String text, String plain) {
-            this(kind, text, plain, kind == '+' ? "+" : kind == '*' ? plain : " abs(1.0 * " + plain + ")");
+        Part(char kind, String text) {
+            this(kind, text, text, kind == '+' ? "+" : kind == '*' ? text : " abs(1.0 * " + text + ")");
         }
     }
 
@@ -113,9 +116,11 @@ final class Expressions {
         boolean isTime = kinds.matches(head.equals("IN") ? "([TDC])(?:k\\1)*+" : "[TDC]");
         parts = replace(replace(parts, ARITHMETIC, this::calculated), COMPARISON, this::guarded);
         String text = opening + join(parts, Part::text) + closing;
-        String plain = opening + join(parts, Part::plain) + closing;
-        return parts.size() == 1 && !isTime ? new Part('n', text, plain, "(" + parts.get(0).size() + ")")
-                : new Part(isTime ? kinds.charAt(0) : 'n', text, plain);
+        if (text.length() > CHARACTERS_MAX + 100L * sql.length()) { // each call multiplies the copies
+            throw refusal("arithmetic in so many nested calls", "calculate a part of it in a subquery in FROM");
+        }
+        return parts.size() != 1 || isTime ? new Part(isTime ? kinds.charAt(0) : 'n', text)
+                : new Part('n', text, opening + parts.get(0).plain() + closing, "(" + parts.get(0).size() + ")");
     }
 
     /** A qualified name and a call are one part. */
@@ -123,9 +128,11 @@ final class Expressions {
         Part part = next;
         boolean continues = word.equals("(") || word.equals(".") || previous.equals(".");
         if (continues && !parts.isEmpty() && parts.get(parts.size() - 1).kind() == 'n') {
-            Part name = parts.remove(parts.size() - 1);
-            part = new Part(word.equals("(") ? FUNCTIONS.getOrDefault(previous, 'n') : 'n', name.text() + next.text(),
-                    name.plain() + next.plain());
+            String name = parts.remove(parts.size() - 1).text();
+            char kind = word.equals("(") ? FUNCTIONS.getOrDefault(previous, 'n') : 'n';
+            boolean addsOneExpression = kind == 's' && next.size().startsWith("(");
+            part = addsOneExpression ? new Part(kind, name + next.plain(), name + next.plain(), name + next.size())
+                    : new Part(kind, name + next.text());
         }
         hasTime |= ENCODINGS.containsKey(part.kind());
         parts.add(part);
@@ -164,7 +171,7 @@ final class Expressions {
         } else if (kind == 'n') {
             names.add(Sql.unquote(text));
         }
-        return new Part(kind, space + text, space + text);
+        return new Part(kind, space + text);
     }
 
     /**
@@ -172,14 +179,14 @@ final class Expressions {
      * Integers, quotients such as a third, and results that really have more digits therefore stay as they are.
      */
     private Part calculated(List<Part> parts) {
-        String text = join(parts, Part::text);
         String plain = join(parts, Part::plain);
+        String text = plain;
         String size = join(parts, Part::size);
         if (parameterKinds.contains("a")) {
             isChanged = true;
             String rounded = "round(" + plain + ", 14 - floor(log10(" + size + ")))";
             text = " iif(typeof(" + plain + ") = 'real' AND abs(" + plain + " - " + rounded + ") <= 4e-16 * (" + size
-                    + "), " + rounded + ", " + text + ")";
+                    + "), " + rounded + ", " + plain + ")";
         }
         return new Part('n', text, plain, size);
     }
@@ -191,6 +198,9 @@ final class Expressions {
         for (Part part : kind == 'n' ? List.<Part>of() : parts) {
             if (part.kind() != kind && "nasTDC".indexOf(part.kind()) >= 0) {
                 isChanged = true;
+                List<String> words = Sql.tokens(part.plain());
+                comparedColumns.merge(Sql.unquote(words.get(words.size() - 1)).toLowerCase(Locale.ROOT),
+                        ENCODINGS.get(kind), (first, second) -> first.equals(second) ? first : "");
                 String problem = part.plain().strip() + " is compared with a time, but has a value of another kind or "
                         + "encoding" + CompatibleValues.ADVICE;
                 guards.append("iif(" + part.plain() + " IS NULL OR " + part.plain() + " REGEXP '^" + ENCODINGS.get(kind)
@@ -198,7 +208,7 @@ final class Expressions {
             }
         }
         String text = join(parts, Part::text);
-        return new Part('n', guards.isEmpty() ? text : " (" + guards + text + ")", join(parts, Part::plain));
+        return new Part('n', guards.isEmpty() ? text : " (" + guards + text + ")");
     }
 
     private static List<Part> replace(List<Part> parts, Pattern pattern, Function<List<Part>, Part> merge) {
