@@ -18,7 +18,8 @@ from databases_harness import Scoped, create, rows
 from harness import Cluster, basic, run_tests
 from history_fixtures import DATA, without_owner
 
-sys.path.append(str(DATA.parents[2] / "tools"))
+sys.path += [str(DATA.parents[2] / "tools"), str(DATA.parents[2] / "clients/python")]
+import rqlitepp  # noqa: E402
 from release_builds import releases  # noqa: E402
 
 FIXTURES = [f"release-{release.commit}" for release in releases() if release.number >= 4]
@@ -51,6 +52,19 @@ def write_entries_of_release_5(node):
     large.run("COMMIT")
 
 
+def write_entries_of_release_6(node):
+    """Feature versions 17 to 21."""
+    node.execute(insert("unicode_lower('É')"), "PRAGMA row_locks=ON")
+    url = f"rqlite://{node.http_addr}?transaction_mode=read_committed"
+    with contextlib.closing(rqlitepp.connect(url, autocommit=False)) as connection:
+        connection.execute(insert("random()"))  # the commit has row changes
+        node.execute(insert("random()"))  # it has a trial run, because the transaction uses its table
+        connection.execute("UPDATE t SET v = randomblob(9) WHERE id = 1")
+        connection.commit()
+    node.execute(["SELECT length(?)", "x" * (2 << 20)])  # an entry that is its own hold
+    node.json("POST", "/db/erase/responses")
+
+
 @contextlib.contextmanager
 def killed_directory(node, path):
     """Yields a new fixture that has the node's directory, except for the file that only reserves space."""
@@ -69,6 +83,7 @@ def write_fixture(path):
             node.execute(insert(f"'{mode}'"), "COMMIT", query=f"?tx={mode}")
         node.request("POST", "/db/execute", [insert(1)], headers={"Idempotency-Key": "creates sqlite_rq_once"})
         write_entries_of_release_5(node)
+        write_entries_of_release_6(node)
         create(node, "shop", TABLE, insert("random()"))
         expected = {"response": idempotent_write(node)} | {name: rows(node, name, CONTENT) for name in ("main", "shop")}
         (base / "expected.json").write_text(json.dumps(expected))
