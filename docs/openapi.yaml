@@ -996,6 +996,10 @@ paths:
       x-permissions: [[execute, snapshot]]
       parameters:
         - $ref: "#/components/parameters/min_index"
+        - name: copies_of
+          in: query
+          description: In main, instead of min_index. Only report this node's copies of the named database.
+          schema: {type: string}
       responses:
         "200":
           description: The progress of this node.
@@ -1006,7 +1010,10 @@ paths:
                 required: [node, copies]
                 properties:
                   node: {type: string}
+                  database: {type: string}
                   copies: {type: array, items: {type: string}, description: Paths of earlier copies that remain.}
+                  unknown: {type: array, items: {type: string}, description: Paths that the node does not use.}
+                  cluster: {type: array, items: {type: string}, description: "In a named database, all node IDs."}
                   waiting: {type: string, description: Why the request must be repeated after another write.}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}

@@ -30,24 +30,47 @@ std::string rtree_cleanup(const std::string& name, const std::string& coordinate
   return "UPDATE " + quoted_name(name + "_node") + " SET data = " + cleared + " WHERE data != " + cleared;
 }
 
+// Looks for a word that the index has in more rows than after a rebuild.
+std::vector<std::string> excess_words(const std::string& table, const std::string& rebuild, bool is_fts5) {
+  const std::string words = is_fts5 ? "SELECT term, doc AS n FROM rq_erase_words"
+                                    : "SELECT term, documents AS n FROM rq_erase_words WHERE col = '*'";
+  return {"SAVEPOINT rq_erase",
+          "CREATE VIRTUAL TABLE rq_erase_words USING " +
+              (is_fts5 ? "fts5vocab(" + table + ", row)" : "fts4aux(" + table + ")"),
+          "CREATE TABLE rq_erase_before AS " + words,
+          rebuild,
+          "SAVEPOINT rq_erase_flush",  // fts4aux does not see pending words
+          "SELECT 1 FROM (SELECT term, n FROM rq_erase_before UNION ALL SELECT term, -n FROM (" + words +
+              ")) GROUP BY term HAVING sum(n) > 0 LIMIT 1",
+          "ROLLBACK TO rq_erase"};
+}
+
 // Without content of its own, a rebuild could add rows that the application has left out of the index.
-TableErasure full_text_erasure(const std::string& name, std::map<std::string, std::string> options) {
-  const std::string table = quoted_name(name), command = "INSERT INTO " + table + "(" + table + ") VALUES";
-  if (!options.contains("content")) return {.cleanup = command + "('rebuild')"};
-  TableErasure erasure{.cleanup = command + "('optimize')",
-                       .warning = "keeps the words of old values unless you or a trigger have deleted them from it"};
-  const bool has_sizes = !options.contains("matchinfo") && options["columnsize"] != "0";
-  if (has_sizes && !options["content"].empty())
-    erasure.orphans = "SELECT 1 FROM " + quoted_name(name + "_docsize") + " WHERE rowid NOT IN (SELECT _rowid_ FROM " +
-                      table + ") LIMIT 1";
+TableErasure full_text_erasure(const std::string& name, std::map<std::string, std::string> options, bool is_fts5) {
+  const std::string table = quoted_name(name), into = "INSERT INTO " + table + "(" + table;
+  const std::string rebuild = into + ") VALUES('rebuild')", optimize = into + ") VALUES('optimize')";
+  if (!options.contains("content")) return {.cleanup = rebuild};
+  if (options["contentless_delete"] == "1") return {.cleanup = optimize};
+  TableErasure erasure{.cleanup = optimize,
+                       .warning =
+                           "keeps the words of old values unless you or a trigger have deleted them from it, and with "
+                           "secure-delete even then their beginnings"};
+  if (options["content"].empty()) return erasure;
+  erasure.exact = {into + (is_fts5 ? ", rank) VALUES('integrity-check', 1)" : ") VALUES('integrity-check')"), rebuild};
+  erasure.remains = excess_words(table, rebuild, is_fts5);
   return erasure;
 }
 
 }  // namespace
 
 TableErasure plan_erasure(const std::string& name, std::string_view declaration) {
+  // Only another SQLite writes or reads the samples in sqlite_stat2 to 4. A rename leaves the old name in sqlite_stat1.
+  if (name == "sqlite_stat1")
+    return {.cleanup = "DELETE FROM sqlite_stat1 WHERE tbl COLLATE NOCASE NOT IN (SELECT name FROM sqlite_schema)"};
+  if (name.starts_with("sqlite_stat")) return {.cleanup = "DELETE FROM " + quoted_name(name)};
   const auto [module, options] = sql::parse_module_declaration(declaration);
-  if (module == "fts3" || module == "fts4" || module == "fts5") return full_text_erasure(name, options);
+  if (module == "fts3" || module == "fts4" || module == "fts5")
+    return full_text_erasure(name, options, module == "fts5");
   if (module == "geopoly") return {.cleanup = rtree_cleanup(name, "4")};
   // Both tables have the ID and the auxiliary columns, and the second also has the number of the node.
   if (module == "rtree" || module == "rtree_i32")

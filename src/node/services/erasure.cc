@@ -1,11 +1,17 @@
 // POST /db/erase/responses and /db/erase/files: the steps of `.erase` that SQL cannot do (docs/operate/erasure.md).
+#include <algorithm>
+#include <array>
 #include <atomic>
 #include <string>
 
 #include "base/json_writer.h"
 #include "changes/cdc_config.h"
+#include "database/client_transfers.h"
 #include "executor/settings.h"
+#include "hosting/databases.h"
+#include "hosting/directory.h"
 #include "hosting/trash_rules.h"
+#include "ledger/recovery.h"
 #include "services/services.h"
 
 namespace rq::services {
@@ -40,46 +46,135 @@ void erase_responses(const Surroundings& around, const http::Call& call) {
   around.node.sql(std::make_shared<ResponseErasure>(around.api, call));
 }
 
-// They may be the only copy of other data, so only the operator removes them.
-Result<std::vector<std::string>> earlier_copies(io::Disk& disk, const DatabaseInfo& database) {
-  const std::string trash = database.node_dir + "/trash/";
-  std::vector<std::pair<std::string, std::string>> places{{trash, database.name},
-                                                          {database.dir + "/staging/", "load-"},
-                                                          {database.dir + "/staging/", "state-"},
-                                                          {database.dir + "/staging/", "snapshot-"}};
-  for (const char* const prefix : {"quarantine-", "before-upgrade-", "pre-import", "import."})
-    places.emplace_back(database.dir + "/", prefix);
-  std::vector<std::string> paths;
-  for (const auto& [dir, prefix] : places) {
-    const Result<std::vector<std::string>> names = disk.list(dir);
-    if (!names && names.error().code == Errc::NotFound) continue;
-    RQ_CHECK(names);
-    for (const std::string& name : *names) {
-      const bool matches = dir == trash ? hosting::may_have_data_of(prefix, name) : name.starts_with(prefix);
-      if (matches && !name.ends_with(".note")) paths.push_back(dir + name);
+// The files that can have deleted data after Store::erase().
+struct Leftovers {
+  std::vector<std::string> copies;     // they may be the only copy of other data, so only the operator removes them
+  std::vector<std::string> temporary;  // of work in progress
+  std::vector<std::string> unknown;
+};
+
+// Each of these is erased, has no data, or is searched separately (docs/reference/files.md).
+constexpr std::array kAccountedFor = {"activity",
+                                      "apply.attempt",
+                                      "backup-volume",
+                                      "console-logouts",
+                                      "copy-of",
+                                      "database.json",
+                                      "databases",
+                                      "db.install",
+                                      ledger::kLedgerFile,
+                                      "extensions",
+                                      "extensions-before",
+                                      "founding.json",
+                                      "history-verified",
+                                      "history-volume",
+                                      "journal",
+                                      "lock",
+                                      "lost+found",
+                                      "maintenance.json",
+                                      "node.json",
+                                      "quarantine",
+                                      "raft",
+                                      "reserve",
+                                      "retractions",
+                                      "sqlite-temp",
+                                      "staging",
+                                      "token-uses",
+                                      "trash"};
+constexpr std::array kWorkDirectories = {"history-restore", "history-rewind", "history-verify", "load-trial",
+                                         "restore"};
+constexpr std::array kCopyPrefixes = {"before-upgrade-", ledger::kDatabaseFile, "import.", "pre-import", "quarantine-"};
+
+Result<std::vector<std::string>> names_in(io::Disk& disk, const std::string& dir) {
+  Result<std::vector<std::string>> names = disk.list(dir);
+  if (!names && names.error().code == Errc::NotFound) return std::vector<std::string>();
+  return names;
+}
+
+Result<> find_in_directory(io::Disk& disk, const std::string& dir, Leftovers& found) {
+  RQ_TRY(const std::vector<std::string> names, names_in(disk, dir));
+  const ledger::Paths live = ledger::paths_in(dir);
+  for (const std::string& name : names) {
+    const auto is_it = [&name](const std::string& one) {
+      return name == one || name == one + ".tmp" || name == one + ".new";
+    };
+    const std::string path = dir + "/" + name;
+    if (path == live.database || path == live.wal || path == live.shm || std::ranges::any_of(kAccountedFor, is_it))
+      continue;
+    if (std::ranges::count(kWorkDirectories, name) > 0) {
+      RQ_TRY(const std::vector<std::string> files, names_in(disk, path));
+      if (!files.empty()) found.temporary.push_back(path);
+    } else {
+      const bool is_copy = std::ranges::any_of(kCopyPrefixes,
+                                               [&name](const char* one) { return name.starts_with(one); });
+      (is_copy ? found.copies : found.unknown).push_back(path);
     }
   }
-  return paths;
+  const std::string staging = dir + "/staging/";
+  RQ_TRY(const std::vector<std::string> staged, names_in(disk, staging));
+  for (const std::string& name : staged)
+    if (name != "disk-probe" && !name.ends_with(".note"))
+      (database::ClientTransfers::keeps(name) ? found.temporary : found.copies).push_back(staging + name);
+  return {};
+}
+
+// In the trash, and under another ID than that of `own`.
+Result<> find_copies_of(io::Disk& disk, const DatabaseInfo& own, const std::string& database, Leftovers& found) {
+  const std::string trash = own.node_dir + "/trash/";
+  RQ_TRY(const std::vector<std::string> names, names_in(disk, trash));
+  for (const std::string& name : names)
+    if (hosting::may_have_data_of(database, name)) found.copies.push_back(trash + name);
+  if (database == kMainDatabase) return {};
+  hosting::DatabaseDirectory directory(disk, own.node_dir);
+  RQ_TRY(const std::vector<catalog::DatabaseId> ids, directory.list());
+  for (const catalog::DatabaseId id : ids)
+    if (const Result<hosting::CopyFile> file = directory.read(id); id != own.id && (!file || file->name == database))
+      (file ? found.copies : found.unknown).push_back(directory.path_of(id));
+  return {};
+}
+
+// `waiting` is the result of Store::erase(). With `copies_of`, only the copies of that other database are reported.
+Result<std::string> describe_files(const Surroundings& around, io::Disk& disk, const std::string& copies_of,
+                                   Result<> waiting) {
+  if (!waiting && waiting.error().code != Errc::Busy) return fail(waiting.error());
+  const DatabaseInfo& own = around.database;
+  Leftovers found;
+  RQ_CHECK(find_copies_of(disk, own, copies_of.empty() ? own.name : copies_of, found));
+  if (copies_of.empty()) RQ_CHECK(find_in_directory(disk, own.dir, found));
+  const std::shared_ptr<const catalog::Status> status = around.databases.snapshot()->status;
+  if (waiting && !found.temporary.empty())
+    waiting = fail(Errc::Busy, "a backup, upload or restore still has the temporary copy " + found.temporary.front());
+  if (waiting && !own.is_main() && !status) waiting = fail(Errc::Busy, "the members of main are not known yet");
+  JsonObject body;
+  body.text("node", around.node.view().self().node_id).text("database", own.name);
+  body.raw("copies", json_strings(found.copies)).raw("unknown", json_strings(found.unknown));
+  if (!own.is_main() && status) body.raw("cluster", json_strings(status->members));
+  if (!waiting) body.text("waiting", waiting.error().text());
+  return body.json() + "\n";
 }
 
 void erase_files(const Surroundings& around, const http::Call& call, journal::Undelivered undelivered) {
   store::Store* const store = around.node.store_if_open();
   const Index index = call.target.parameters.options.min_index;
-  if (!index)
-    return around.api.respond_error(*call.exchange, 400, "min_index must be the index of a write after VACUUM");
+  std::string copies_of;
+  for (const auto& [key, value] : http::parse_query(call.target.raw_query).value_or(http::QueryPairs()))
+    if (key == "copies_of" && around.database.is_main()) copies_of = value;
+  if (!index == copies_of.empty())
+    return around.api.respond_error(
+        *call.exchange, 400,
+        index ? "min_index and copies_of exclude each other" : "min_index must be the index of a write after VACUUM");
   if (store == nullptr) return around.api.respond_error(*call.exchange, 503, "store not open");
+  const auto respond = [&around, store, copies_of, exchange = call.exchange](const Result<>& erased) {
+    const Result<std::string> body = describe_files(around, store->disk(), copies_of, erased);
+    if (!body) return around.api.respond_error(*exchange, 500, body.error().text());
+    around.api.respond(*exchange, 200, http::kJson, *body);
+  };
+  if (!copies_of.empty()) {
+    if (!around.workers.post([respond] { respond({}); })) respond(fail(Errc::NotOpen));
+    return;
+  }
   // This makes the history archive and CDC record their progress, for which all nodes wait.
   around.node.hurry_backlog();
-  const auto respond = [&around, store, exchange = call.exchange](const Result<>& erased) {
-    if (!erased && erased.error().code != Errc::Busy)
-      return around.api.respond_error(*exchange, 500, erased.error().text());
-    const Result<std::vector<std::string>> copies = earlier_copies(store->disk(), around.database);
-    if (!copies) return around.api.respond_error(*exchange, 500, copies.error().text());
-    JsonObject body;
-    body.text("node", around.node.view().self().node_id).raw("copies", json_strings(*copies));
-    if (!erased) body.text("waiting", erased.error().text());
-    around.api.respond(*exchange, 200, http::kJson, body.json() + "\n");
-  };
   store->erase({index, undelivered, respond});
 }
 
