@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 
 struct sqlite3;
 
@@ -20,6 +21,8 @@ class RowObserver {
 
   virtual ~RowObserver() = default;
   virtual void changing(const Change& change) = 0;
+  // A transaction with row locks logs row changes instead of its statements. This follows the last change of each.
+  virtual void repeated(std::string_view /*original_sql*/) {}
 };
 
 }  // namespace rq::sql

@@ -35,6 +35,7 @@ static void filter_row(struct sqlite3_context* context, int count, struct sqlite
 static int hook_needs_each_row(const struct sqlite3* db);
 static void report_clear(struct sqlite3* db, int schema);
 static void report_rename(struct sqlite3* db, const char* schema, const char* table);
+static void note_assignments(struct Parse* parse, const struct Table* table, const int* assigned);
 static const struct Table* hidden_table(struct sqlite3* db);
 static int omit_own_table(struct Parse* parse, struct Select* select);
 static const struct sqlite3_api_routines* api_of_extensions(const struct sqlite3_api_routines* api);

@@ -146,6 +146,10 @@ void rq_make_hook_passive(sqlite3* db, int on);
 /* From now on, renaming a table calls the hook at least once, with SQLITE_ALTER_TABLE and the new name. It must then
 ** call no function about the change. */
 void rq_report_renames(sqlite3* db);
+/* Within the hook of an UPDATE: whether its SET clause names the column, even if the value stays the same. Always true
+** if the statement was compiled before rq_report_renames(). */
+int rq_is_assigned(sqlite3* db, int column);
+int rq_repeats_row_change(sqlite3* db); /* whether the statement runs with RQ_ROWS_APPLY */
 
 /* Within a preupdate hook: the table whose row is about to change. */
 typedef struct rq_changed {

@@ -54,6 +54,7 @@ class Capture {
   // True: statements compiled before are not to be run any more.
   bool switch_to(bool on);
   bool on() const { return on_; }
+  sql::RowObserver* observer() const { return observer_; }
   void set_rules(std::uint32_t rules);  // settings.h
   // Whether the entry in progress is recorded under apply rules 5 or later.
   bool exact() const { return listening_ && exact_; }
