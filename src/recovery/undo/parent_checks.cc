@@ -22,13 +22,6 @@ std::string has_parent(const Reference& reference, const char* state, const std:
                   row_value(reference.from, "+u."), condition});
 }
 
-// The first run that has changed u.
-std::string first_run(const Plan& plan, const StagedRows& rows) {
-  if (!plan.has_runs) return "1";
-  return compose("ifnull((SELECT t.rq_run FROM $1 t WHERE $2), 1)",
-                 {rows.table.in(kRangeBefore), rows.table.key.empty() ? rows.is_at() : same_identity(rows.table)});
-}
-
 // The keys within `columns` that a new parent does not match by chance. It would match (tenant, id) with a reused id.
 UniqueKeys independent_keys(const Object& parent, const Reference& reference, const Columns& columns) {
   Columns referenced;
@@ -127,12 +120,26 @@ Result<std::string> may_get_new_parent(Workspace& workspace, const Plan& plan, c
   return has_parent(reference, kPresent, "p", unproven);
 }
 
+// Whether the script gives u a reference that it lacks at present. Any other would have the same parent without the
+// write. Other checks ensure that the new versions of the rows are present.
+std::string restores_reference(const TableChange& child, const Reference& reference) {
+  const std::string is_written = child.old_rows.changes(reference.from);
+  const Object &before = child.old_rows.table, &after = child.new_rows.table;
+  if (!has_columns(&after, reference.from) || key_list(before) != key_list(after) || before.rowid != after.rowid)
+    return is_written;
+  Columns same = child.keeps_table() ? Columns{{.name = "rq_n"}} : before.key;
+  if (same.empty()) same.push_back({.name = "rq_rowid"});
+  for (const std::string& name : reference.from) same.push_back({.name = name});
+  return compose("$1 AND $2 NOT IN (SELECT $3 FROM $4 t)",
+                 {is_written, fingerprint(same, "u"), fingerprint(same, "t"), child.new_rows.name});
+}
+
 Result<> add_parent_check(Workspace& workspace, const Plan& plan, const Reference& reference, Phases& phases,
                           Report& report) {
   const TableChange* const child = plan.change_of(reference.child->name);
   if (child == nullptr || !has_columns(plan.present.find(reference.parent), reference.to)) return {};
   const StagedRows& rows = child->old_rows;
-  const std::string is_restored = rows.changes(reference.from);
+  const std::string is_restored = restores_reference(*child, reference);
   RQ_TRY(const auto found,
          workspace.rows(compose("SELECT count(*), group_concat(iif($1, rq_n, NULL)) FROM $2 u WHERE $3 AND $4",
                                 {has_new_parent(plan, reference, rows), rows.name, is_restored,

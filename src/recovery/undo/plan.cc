@@ -187,6 +187,12 @@ const Object* Plan::resulting(std::string_view name) const {
   return drop.find(name) != nullptr ? nullptr : present.find(name);
 }
 
+std::string first_run(const Plan& plan, const StagedRows& rows) {
+  if (!plan.has_runs) return "1";
+  return compose("ifnull((SELECT t.rq_run FROM $1 t WHERE $2), 1)",
+                 {rows.table.in(kRangeBefore), rows.table.key.empty() ? rows.is_at() : same_identity(rows.table)});
+}
+
 Result<Plan> read_schemas(Workspace& workspace, const Options& options) {
   Plan plan{.skipped = options.skip_tables,
             .skips_conflicts = options.skip_conflicts,

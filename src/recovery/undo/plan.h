@@ -25,6 +25,8 @@ struct Plan {
   const Object* resulting(std::string_view name) const;        // as it is after the script, or null
 };
 
+std::string first_run(const Plan& plan, const StagedRows& rows);  // SQL: the first run that has changed u
+
 Result<Plan> read_schemas(Workspace& workspace, const Options& options);  // a plan without changes
 // Adds the changes of the schema, and notes, to the report.
 Result<Plan> make_plan(Workspace& workspace, const Options& options, Report& report);

@@ -22,7 +22,8 @@ class Rehearsal {
       RQ_CHECK(omit_failed());
     }
     const Conflict& first = report_.conflicts.front();
-    return refuse(compose("a long chain of rows depends on $1 ($2): $3", {first.table, first.row, first.reason}));
+    return refuse(compose("a long chain of rows depends on $1 ($2): $3$4",
+                          {first.table, first.row, first.reason, advice_after(first.reason)}));
   }
 
  private:
@@ -67,8 +68,8 @@ class Rehearsal {
       const std::string& problem = step.is_check() ? step.problem : change->grouped.at(std::stoll(row[0]));
       if (reported_.contains({change, row[0]}) && !step.is_check()) continue;
       if (change->drops && !step.omits_only_columns)
-        return refuse(compose("it created or altered table $1, which has a conflict in row ($2): $3",
-                              {change->summary.name, row[1], problem}));
+        return refuse(compose("it created or altered table $1, which has a conflict in row ($2): $3$4",
+                              {change->summary.name, row[1], problem, advice_after(problem)}));
       if (!reported_.emplace(change, row[0]).second) continue;
       if (!row[2].empty()) groups_.insert(row[2]);
       failed_[change].push_back(row[0]);

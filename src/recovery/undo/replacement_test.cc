@@ -204,6 +204,46 @@ TEST(UndoReplacement, ANewParentDoesNotGetTheChildrenOfTheOldOne) {
   }
 }
 
+// The file sees the same state after this update as after kReuse.
+constexpr const char* kRenameNewest = "UPDATE t SET name = 'Di', v = 'new' WHERE k = 3;";
+
+TEST(UndoReplacement, EachRefusalAfterAnUpdateOfTheNewestParentNamesTheFlagThatAvoidsIt) {
+  for (const char* const write : {"DELETE FROM card", "DELETE FROM card WHERE owner = 3",
+                                  "UPDATE card SET owner = NULL", "DROP TABLE card", "ALTER TABLE card DROP owner"}) {
+    for (const Options& options : {Options{}, Options{.skip_conflicts = true}, Options{.trust_keys = true}}) {
+      TestDatabase db(people() + kCards);
+      db.write(write);
+      ASSERT_TRUE(db.undo(options));
+      const std::string error = db.run(kRenameNewest + db.script);
+      EXPECT_EQ((error + db.printed).find("-trust-keys") == std::string::npos, options.trust_keys) << write << error;
+      EXPECT_EQ(db.rows(kOwners) == Strings{"'Ada=a Bo=b Di=c"}, options.trust_keys) << write;
+    }
+  }
+}
+
+TEST(UndoReplacement, AConflictInAnAlteredTableNamesTheFlag) {
+  TestDatabase db(people() + kCards);
+  db.write("ALTER TABLE card RENAME owner TO holder");
+  db.must("PRAGMA foreign_keys=OFF;" + std::string(kReuse));
+  const Result<Report> report = db.undo();
+  EXPECT_PRED_FORMAT2(testing::IsSubstring, "-trust-keys", report ? "" : report.error().text());
+}
+
+TEST(UndoReplacement, AReferenceThatTheWriteHasKeptNeedsNoCheckOfItsParent) {
+  for (const char* const key : {"PRIMARY KEY", ""}) {
+    for (const char* const write : {"UPDATE card SET x = 1", "ALTER TABLE card ADD y", "ALTER TABLE card DROP x",
+                                    "REPLACE INTO card(rowid, no, owner, x) SELECT rowid, no, owner, 1 FROM card"}) {
+      const std::string setup = people() + compose("CREATE TABLE card(no $1, owner REFERENCES t, x);", {key}) +
+                                "INSERT INTO card SELECT v, k, 0 FROM t;";
+      TestDatabase db(setup), without_write(setup + kRenameNewest);
+      db.write(write);
+      ASSERT_TRUE(db.undo());
+      EXPECT_EQ(db.run(kRenameNewest + db.script), "") << key << write;
+      EXPECT_EQ(db.dump(), without_write.dump()) << key << write;
+    }
+  }
+}
+
 TEST(UndoReplacement, FindsANewParentForADroppedColumnAndUnderAUniqueValue) {
   TestDatabase dropped(people() + kCards);
   dropped.write("ALTER TABLE card DROP owner");

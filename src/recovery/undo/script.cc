@@ -84,8 +84,8 @@ std::string statement_of(const Step& step) {
     return compose("INSERT INTO temp.rq_undo_checks VALUES ((SELECT $1 WHERE $2))",
                    {quoted_text(step.problem), step.sql});
   return compose("INSERT INTO temp.rq_undo_checks VALUES ((SELECT $1 || $2 || $3 FROM $4 u WHERE $5))",
-                 {quoted_text(step.rows->table.name + " ("), step.rows->label(), quoted_text("): " + step.problem),
-                  step.rows->name, step.sql});
+                 {quoted_text(step.rows->table.name + " ("), step.rows->label(),
+                  quoted_text("): " + step.problem + advice_after(step.problem)), step.rows->name, step.sql});
 }
 
 }  // namespace
@@ -108,7 +108,10 @@ Result<> write_script(Workspace& workspace, const Options& options, const Plan& 
   for (const TableChange& change : plan.tables)
     RQ_CHECK(sink(compose("DROP TABLE $1;\nDROP TABLE $2;\n", {change.old_rows.name, change.new_rows.name})));
   if (options.skip_conflicts)
-    RQ_CHECK(sink("SELECT name || ' (' || label || '): ' || reason AS skipped FROM temp.rq_undo_skipped;\n"));
+    RQ_CHECK(
+        sink(compose("SELECT name || ' (' || label || '): ' || reason || iif($1, '; if it was not, undo it with "
+                     "-trust-keys', '') AS skipped FROM temp.rq_undo_skipped;\n",
+                     {skipped_as_replaced()})));
   return sink(compose(kEpilogue, {kCreateChecks, std::to_string(std::ranges::count_if(all, &Step::is_check)),
                                   options.foreign_keys ? "PRAGMA foreign_keys=ON;\n" : ""}));
 }

@@ -40,6 +40,8 @@ void add_omission(const TableChange& change, const StagedRows& rows, Steps& step
 
 }  // namespace
 
+std::string skipped_as_replaced() { return compose("reason GLOB '*$1'", {kMayBeReplaced}); }
+
 void add_skip_steps(const Plan& plan, Phases& phases, const Report& report) {
   for (const TableChange& change : plan.tables)
     if (change.keeps_table()) foresee_duplicates(change, phases.forecasts);
@@ -54,8 +56,14 @@ void add_skip_steps(const Plan& plan, Phases& phases, const Report& report) {
       remaining += ", EXISTS (SELECT 1 FROM " + rows->name + ")";
     }
   }
-  if (report.other_changes.empty())
-    steps.push_back({"1 NOT IN (" + remaining + ")", "all rows are in conflict, or the file has already been applied"});
+  const std::string none_remains = "1 NOT IN (" + remaining + ")";
+  const std::string problem = "all rows are in conflict, or the file has already been applied";
+  if (report.other_changes.empty()) {
+    steps.push_back(
+        {compose("$1 AND EXISTS (SELECT 1 FROM temp.rq_undo_skipped WHERE $2)", {none_remains, skipped_as_replaced()}),
+         compose("$1; some rows $2; $3", {problem, kMayBeReplaced, kTrustKeysAdvice})});
+    steps.push_back({none_remains, problem});
+  }
   for (Step& step : steps) step.rehearsed = false;
 }
 

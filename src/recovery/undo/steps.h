@@ -45,6 +45,7 @@ Result<> add_replacement_checks(Workspace& workspace, const Plan& plan, const Ta
 Result<> add_parent_checks(Workspace& workspace, const Plan& plan, Phases& phases, Report& report);
 void add_merge_steps(Workspace& workspace, const TableChange& change, Phases& phases, Report& report);
 void add_skip_steps(const Plan& plan, Phases& phases, const Report& report);
+std::string skipped_as_replaced();  // a condition on a row of rq_undo_skipped
 
 // Changes that depend on each other.
 struct Link {

@@ -39,6 +39,13 @@ struct TableSummary {
 };
 
 inline constexpr const char* kMayBeReplaced = "may have been replaced by a new row with this key";  // ends a reason
+inline constexpr const char* kTrustKeysAdvice =
+    "if these are the same rows, which were only updated, or rewritten by REPLACE or a migration, add -trust-keys; "
+    "if they are new rows, that would give them the data of the old ones";
+// What an error appends to the reason of a conflict; empty for most.
+inline std::string advice_after(std::string_view reason) {
+  return reason.ends_with(kMayBeReplaced) ? std::string("; ") + kTrustKeysAdvice : "";
+}
 
 struct Conflict {
   std::string table, row, reason;  // `row` is its key, such as "id=7"
@@ -48,6 +55,7 @@ struct Report {
   std::vector<TableSummary> tables;
   std::vector<std::string> other_changes;  // by the write, such as "dropped table orders"
   std::vector<Conflict> conflicts;
+  std::vector<Conflict> warnings;  // rows that the script reverses although a later write repeated their values
   std::vector<std::string> notes;
   bool has_script = false;  // false: there are conflicts, or there is nothing to reverse
 };
