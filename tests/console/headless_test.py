@@ -255,11 +255,12 @@ def test_an_import_is_all_or_nothing_and_reports_changes():
             "CREATE TABLE t(id INTEGER PRIMARY KEY ON CONFLICT IGNORE, up REFERENCES t, n INT CHECK(n != 0))"
         )
         rows = "".join(f"{i},{i + 1},1\n" for i in range(1, 600))
-        files = {"check": rows + "600,,0", "key": rows, "good": rows + "600,,n/a\n600,,007"}
+        files = {"check": rows + "600,,0", "key": rows, "good": rows + "600,,n/a\n600,,007", "id": "A7,,1"}
         for name, text in files.items():
             with open(rig.path(name), "w", encoding="utf-8") as file:
                 file.write("id,up,n\n" + text)
-        check, key = rig.run(*({"import": "t", "file": rig.path(name)} for name in ("check", "key")))
+        check, key, rowid = rig.run(*({"import": "t", "file": rig.path(name)} for name in ("check", "key", "id")))
+        assert "datatype mismatch: column “id” is an INTEGER PRIMARY KEY" in rowid["error"], rowid
         assert check["error"].startswith("Nothing was imported. Rows 501 to 600: CHECK constraint failed"), check
         assert "FOREIGN KEY" in key["error"], key
         assert rig.node.rows("SELECT count(*) FROM t") == [[0]]

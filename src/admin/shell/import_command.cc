@@ -153,6 +153,7 @@ class Session::CsvImport {
   Result<> next_row();
   std::vector<CsvValue> values_of_row(const std::vector<TableColumn>& columns);
   std::vector<TableColumn> columns_of_fields() const;
+  Error with_column(Error problem) const;
   void load();
   Result<> send_rows(const InterruptsLater& interrupts, CsvRows& rows, ValueCheck& values, Importer& importer);
   Result<AnswerError> send(const InterruptsLater& interrupts, const Importer::Request& wanted);
@@ -330,6 +331,20 @@ std::vector<TableColumn> Session::CsvImport::columns_of_fields() const {
   return columns;
 }
 
+// SQLite's message names no column. An INSERT causes it only with a rowid that is not an integer.
+Error Session::CsvImport::with_column(Error problem) const {
+  if (!problem.text().ends_with("datatype mismatch")) return problem;
+  const std::string table = quoted_text(options_.table);
+  const std::string sql = "SELECT name FROM pragma_table_info(" + table +
+                          ") WHERE pk AND 'pk' NOT IN (SELECT origin FROM pragma_index_list(" + table + "))";
+  const Result<Json> result = session_.own_query(sql, "db/query?level=weak&q=" + query_escaped(sql));
+  if (!result) return problem;
+  for (const Json& row : (*result)["values"].elements())
+    for (const Json& name : row.elements())
+      problem.detail += ": column '" + name.text() + "' is an INTEGER PRIMARY KEY, which takes only integers and NULL";
+  return problem;
+}
+
 void Session::CsvImport::load() {
   const InterruptsLater interrupts(session_.settings_.style == Style::Interactive);
   Importer importer(target_, hex_text(static_cast<std::uint64_t>(SystemClock().wall().time_since_epoch().count())),
@@ -343,7 +358,7 @@ void Session::CsvImport::load() {
                            options_.file + ": " + sent.error().text() +
                                "; the outcome is unknown: check whether the rows were imported before you retry"});
     else
-      refuse(sent.error());
+      refuse(with_column(sent.error()));
     if (const Result<> gone = importer.give_up(); !gone) session_.error(gone.error());
     return;
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <cmath>
 #include <initializer_list>
 #include <limits>
 #include <string_view>
@@ -10,6 +11,7 @@
 #include "base/letters.h"
 #include "base/strings.h"
 #include "shell/statement.h"
+#include "sql/dates.h"
 
 namespace rq::shell {
 namespace {
@@ -73,6 +75,17 @@ bool loses_digits(const Number& number, bool real_column) {
   return !read_back || read_back->significant_digits() != digits;
 }
 
+// Unlike is_date(), SQLite needs two digits for the hour and a decimal point, but no seconds before an offset.
+bool is_sqlite_date(std::string text) {
+  constexpr std::size_t kDateEnd = 10, kHourEnd = 13, kMinuteEnd = 16;
+  if (text.size() > kMinuteEnd && text[kMinuteEnd] != ':') text.insert(kMinuteEnd, ":00");
+  return sql::is_date(text) && (text.size() == kDateEnd || text.find(':') == kHourEnd) &&
+         text.find(',') == std::string::npos;
+}
+
+// A spreadsheet's days, or 20240131. As Unix seconds, these would be times before 1974.
+bool is_serial_date(const Number& number) { return std::abs(to_number<double>(number.text).value_or(0)) < 1e8; }
+
 bool is_null_word(std::string_view field) { return field == "NULL" || field == "\\N"; }
 
 // One line of limited length, without characters that control the terminal.
@@ -106,6 +119,8 @@ ValueCheck::ValueCheck(const std::vector<TableColumn>& columns, CsvDialect diale
     column.real = column.converts && !integer && contains_any(type, {"real", "floa", "doub"});
     column.holds_numbers = integer || column.real ||
                            (column.converts && contains_any(type, {"num", "dec", "money", "currency", "bool", "bit"}));
+    column.holds_dates = column.converts && !dialect_.exact && contains_any(type, {"date", "time"});
+    column.time_of_day = !contains_any(type, {"date", "timestamp"});
   }
 }
 
@@ -117,9 +132,14 @@ std::optional<ValueCheck::Kind> ValueCheck::kind_of(const Column& column, const 
     if (exact != Type::Text && exact != Type::Null) return Literal;
   }
   if (column.converts) {
-    if (const std::optional<Number> number = parse_number(value.text))
-      return loses_digits(*number, column.real) ? std::optional(LosesDigits) : std::nullopt;
+    if (const std::optional<Number> number = parse_number(value.text)) {
+      if (loses_digits(*number, column.real)) return LosesDigits;
+      return column.holds_dates && is_serial_date(*number) ? std::optional(SerialDate) : std::nullopt;
+    }
     if (column.holds_numbers) return NotANumber;
+    if (column.holds_dates && !value.text.empty() && !is_null_word(value.text) && !is_sqlite_date(value.text) &&
+        !(column.time_of_day && is_sqlite_date("2000-01-01 " + value.text)))
+      return NotADate;
   }
   const bool may_mean_null = !dialect_.null_text && !(dialect_.exact && value.quoted);
   return may_mean_null && is_null_word(value.text) ? std::optional(NullWord) : std::nullopt;
@@ -153,6 +173,10 @@ std::vector<std::string> ValueCheck::notes() const {
       {"stored without leading zeros, or rounded", "Use a TEXT column to keep every digit"},
       {"stored as text, not as NULL", "Use --null TEXT to import such fields as NULL"},
       {"stored as text, not as a number or BLOB", "Use --exact to import numbers and BLOBs with their types"},
+      {"stored as text, not as a date or time",
+       "SQLite cannot sort or compute with such values. Write them as YYYY-MM-DD and HH:MM:SS"},
+      {"stored as a number, not as a date or time",
+       "If these are a spreadsheet's serial numbers, format its column as YYYY-MM-DD and HH:MM:SS and export it again"},
   }};
   std::vector<std::string> notes;
   for (const Column& column : columns_) {

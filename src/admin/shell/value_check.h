@@ -1,7 +1,7 @@
 // ValueCheck: finds the fields of an import that SQLite's type affinity stores differently from what the file suggests:
-// text in a numeric column, numbers that lose digits, NULL written as a word, and fields that mean something else in
-// the exact format. It only reports; no value is changed. Pure. The rules are those of
-// https://sqlite.org/datatype3.html.
+// text in a numeric column, numbers that lose digits, NULL written as a word, dates in other forms than ISO 8601, and
+// fields that mean something else in the exact format. It only reports; no value is changed. Pure. The rules are those
+// of https://sqlite.org/datatype3.html and https://sqlite.org/lang_datefunc.html.
 #pragma once
 
 #include <array>
@@ -31,7 +31,7 @@ class ValueCheck {
   std::vector<std::string> notes() const;
 
  private:
-  enum Kind : std::uint8_t { NotANumber, LosesDigits, NullWord, Literal, KindCount };
+  enum Kind : std::uint8_t { NotANumber, LosesDigits, NullWord, Literal, NotADate, SerialDate, KindCount };
   struct Finding {
     std::uint64_t count = 0, line = 0;
     std::string value;
@@ -41,6 +41,8 @@ class ValueCheck {
     bool converts = false;       // it has INTEGER, REAL or NUMERIC affinity
     bool real = false;           // it has REAL affinity
     bool holds_numbers = false;  // unlike DATE or UUID, which have NUMERIC affinity but are meant for text
+    bool holds_dates = false;    // or times
+    bool time_of_day = false;    // its values need no date
     bool keeps_types = false;    // it has no affinity
     std::array<Finding, KindCount> findings;
   };

@@ -32,8 +32,16 @@ test("there is a warning where the column changes a value or keeps it against it
   assert.match(warning("007", "INT"), /leading zeros/);
   assert.match(warning("1,5", "REAL"), /not a number/);
   assert.match(warning("00ff10", "BLOB"), /not a BLOB/);
-  for (const text of ["3.10", "0.10000000000000001", "9223372036854775807", " 1e3", "0.0", "2026-01-02"])
-    assert.equal(warning(text, "DATETIME"), "none", text);
+  for (const text of ["3.10", "0.10000000000000001", "9223372036854775807", " 1e3", "0.0"])
+    assert.equal(warning(text, "NUMERIC"), "none", text);
+  for (const value of ["2026-01-02", "2026-01-02T03:04:05.6+01:00", "1706670245", -631152000000, "", null])
+    assert.equal(warning(value, "DATETIME"), "none", value);
+  for (const text of ["31.01.2024", "1/31/24", "2023-02-29", "2024-13-01", "2024-01-31 3:04", "03:04"])
+    assert.match(warning(text, "DATE"), /does not read as a date/, text);
+  for (const value of [45322, "45322.5", new Numeral("45322.50"), 20240131])
+    assert.match(warning(value, "timestamp"), /number, not as a date/);
+  assert.equal(warning("03:04", "TIME"), "none");
+  assert.equal(warning("1/31/24", "TEXT"), "none");
 });
 
 test("an edit keeps the line breaks that it does not touch", () => {

@@ -39,6 +39,8 @@ export function storedIn(value, { affinity }) {
 export function warningFor(value, { type, affinity }) {
   const numeric = affinity === "integer" || affinity === "real" || affinity === "numeric";
   if (value instanceof Bytes) return affinity === "blob" || affinity === "none" ? null : `a BLOB, not ${type}`;
+  const date = affinity === "numeric" && /date|time/i.test(type) ? dateWarning(value, type) : null;
+  if (date !== null) return date;
   if (value instanceof Numeral) return isRounded(value.text) ? kRounded : null;
   if (typeof value === "bigint") return affinity === "real" && isRounded(String(value)) ? kRounded : null;
   if (typeof value !== "string") return null;
@@ -52,6 +54,18 @@ export function warningFor(value, { type, affinity }) {
   return !integer && isRounded(text) ? kRounded : null;
 }
 
+/** Small numbers are a spreadsheet's days, or 20240131; large ones are Unix times. @param {Value} value @param {string} type */
+function dateWarning(value, type) {
+  const text = String(value ?? "");
+  if (isNumber(text.trim())) return Math.abs(Number(text)) < 1e8 ? kSerialDate : null;
+  const whole = !/date|timestamp/i.test(type) && /^\d\d:/.test(text) ? `2000-01-01 ${text}` : text;
+  const day = kDate.exec(whole)?.[1];
+  return text === "" || (day && new Date(day).toJSON()?.startsWith(day)) ? null : kNotADate;
+}
+
+const kDate = /^(\d{4}-\d\d-\d\d)([ T]([01]\d|2[0-3]):[0-5]\d(:[0-5]\d(\.\d+)?)?(Z|[+-]\d\d:[0-5]\d)?)?$/;
+const kNotADate = "TEXT that SQLite does not read as a date or time (YYYY-MM-DD, HH:MM:SS)";
+const kSerialDate = "stored as a number, not as a date or time (YYYY-MM-DD, HH:MM:SS)";
 const kRounded = "rounded to a REAL, which holds about 15 digits";
 
 /** Whether a REAL loses digits of this number. @param {string} text */

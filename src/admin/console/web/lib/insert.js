@@ -86,5 +86,12 @@ export async function insertRows(table, sheet, targets, signal) {
   const failed = results.findIndex((result) => result.error !== undefined);
   if (failed < 0) return results.slice(1).reduce((sum, result) => sum + (result.rows_affected ?? 0), 0);
   const { first, last } = batches[Math.max(failed - 1, 0)];
-  throw new Error(`Nothing was imported. Rows ${count(first + 1)} to ${count(last + 1)}: ${results[failed].error}`);
+  // SQLite's message names no column. An INSERT causes it only with a rowid that is not an integer.
+  const { error } = results[failed];
+  const key =
+    error === "datatype mismatch" && chosen.find(({ column }) => column.key && /^integer$/i.test(column.type));
+  const cause = key
+    ? `: column “${key.column.name}” is an INTEGER PRIMARY KEY, which takes only integers and NULL`
+    : "";
+  throw new Error(`Nothing was imported. Rows ${count(first + 1)} to ${count(last + 1)}: ${error}${cause}`);
 }
