@@ -45,6 +45,7 @@ paths:
       tags: [sql]
       x-permissions: [[execute]]
       parameters:
+        - $ref: "#/components/parameters/cancel_key"
         - $ref: "#/components/parameters/transaction"
         - $ref: "#/components/parameters/tx"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -151,6 +152,7 @@ paths:
       tags: [sql]
       x-permissions: [[query, execute]]
       parameters:
+        - $ref: "#/components/parameters/cancel_key"
         - $ref: "#/components/parameters/transaction"
         - $ref: "#/components/parameters/tx"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -190,6 +192,7 @@ paths:
       tags: [sql]
       x-permissions: [[query], [execute]]
       parameters:
+        - $ref: "#/components/parameters/cancel_key"
         - $ref: "#/components/parameters/transaction"
         - $ref: "#/components/parameters/level"
         - $ref: "#/components/parameters/freshness"
@@ -391,6 +394,7 @@ paths:
       tags: [backup]
       x-permissions: [[load]]
       parameters:
+        - $ref: "#/components/parameters/cancel_key"
         - $ref: "#/components/parameters/pretty"
         - $ref: "#/components/parameters/timings"
         - $ref: "#/components/parameters/timeout"
@@ -1211,6 +1215,25 @@ paths:
         "404": {$ref: "#/components/responses/ActivityError"}
         "409": {$ref: "#/components/responses/ActivityError"}
         "503": {$ref: "#/components/responses/ActivityError"}
+  /activity/interrupt:
+    post:
+      operationId: interrupt
+      summary: Cancel the request that has this cancel_key
+      tags: [activity]
+      x-permissions: [[execute], [load]]
+      parameters:
+        - $ref: "#/components/parameters/cancel_key"
+      responses:
+        "200":
+          description: Nothing is left to stop. The response to that request has its outcome.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Canceled"}}
+        "400": {$ref: "#/components/responses/ActivityError"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/ActivityError"}
+        "409": {$ref: "#/components/responses/ActivityError"}
+        "503": {$ref: "#/components/responses/ActivityError"}
 
   /readyz:
     get:
@@ -1655,6 +1678,11 @@ components:
       in: header
       description: Like `min_index`. The higher of the two is used.
       schema: {$ref: "#/components/schemas/Index"}
+    cancel_key:
+      name: cancel_key
+      in: query
+      description: A random 64-bit number, new for each request, with which /activity/interrupt cancels it.
+      schema: {type: integer, minimum: 1}
     linearizable_timeout:
       name: linearizable_timeout
       in: query

@@ -35,6 +35,7 @@ REQUESTS = {
     "/access/": [("PUT", "users/u", {"perms": "all"})],
     "/activity": [("GET", "", None)],
     "/activity/cancel": [("POST", "", {"id": "1"}), ("POST", "", {"id": "n1/1@1"})],
+    "/activity/interrupt": [("POST", "?cancel_key=1", None)],
     "/activity/slow": [("GET", "", None)],
     "/activity/slow-log": [("POST", "", {"threshold": "1s"})],
     "/activity/top": [("GET", "", None)],

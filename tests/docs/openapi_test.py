@@ -67,6 +67,7 @@ SAMPLES = {
     "createToken": ("", {"expires": "90d"}),
     "checkConsistency": ("?scrub=true", None),
     "cancel": ("", {"id": "nothing"}),
+    "interrupt": ("?cancel_key=1", None),
     "hranaExecute": ("", {"stmt": STATEMENT}),
     "hranaBatch": ("", {"batch": BATCH}),
     "hranaPipeline2": ("", {"requests": PIPELINE}),
@@ -303,6 +304,7 @@ def call_activity(client):
         client.call("cancel", "", {"id": running[0]["id"]})
     assert client.call("listTopStatements", "?max_rows=3")["statements"]
     client.call("cancel", "", {}, status=400)
+    client.call("interrupt", status=400)
 
 
 def call_history(client):

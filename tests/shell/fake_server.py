@@ -1,6 +1,7 @@
 """An HTTP server for tests of clients: answers are functions, requests are noted."""
 import http.server
 import json
+import re
 import threading
 
 
@@ -38,9 +39,10 @@ class FakeServer:
                         left -= len(piece)
                         if len(body) <= 1 << 20:
                             body += piece
-                if path == "/db/session" and path not in fake.routes:
-                    return self.give(404)  # a server without sessions; not noted
-                request = Request(self.command, self.path, self.headers, body.decode("utf-8", "replace"), size)
+                if path in ("/db/session", "/databases", "/activity/interrupt") and path not in fake.routes:
+                    return self.give(404)  # a server of an earlier release; not noted
+                target = re.sub(r"[?&]cancel_key=\d+$", "", self.path)  # it is random
+                request = Request(self.command, target, self.headers, body.decode("utf-8", "replace"), size)
                 fake.requests.append(request)
                 answer = fake.routes.get(path, b"")
                 if callable(answer):

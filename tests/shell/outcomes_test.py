@@ -253,10 +253,9 @@ def test_the_advice_stops_a_real_write_and_a_canceled_one_is_not_run_again():
         node = cluster.start().nodes[0]
         trigger = f"CREATE TRIGGER slow AFTER INSERT ON t WHEN new.v = 'slow' BEGIN SELECT {ENDLESS}; END"
         node.execute("CREATE TABLE t(v)", "INSERT INTO t VALUES(1)", trigger)
-        with Terminal(node.http) as terminal:
-            terminal.keys(f"DELETE FROM t WHERE {ENDLESS};\r", "")
+        with Terminal(node.http, "-t", "2s") as terminal:
+            terminal.keys(f"DELETE FROM t WHERE {ENDLESS};\r", f"{ADVICE}.*> $")
             write_id = running_write(node)
-            terminal.keys("\x03", f"{RUNNING}.*{ADVICE}.*> $")
             terminal.keys(f".cancel {write_id}\r", "canceled.*> $")
         assert node.rows("SELECT v FROM t", "strong") == [[1]]
 

@@ -42,6 +42,7 @@ struct Activity::Cancel {
   std::string id;
   http::Credentials user;
   bool of_console = false;  // every failure is 404
+  bool by_key = false;      // knowing the key is the permission
 };
 
 Activity::Activity(database::Node& node, http::Api& api, Members& members, Recorder& recorder, Rng& rng)
@@ -67,6 +68,14 @@ Activity::Activity(database::Node& node, http::Api& api, Members& members, Recor
   api.add({"/activity/cancel", http::Match::Exact, {"POST"}, {"status", "execute"}, [this](http::Call& call) {
              if (!refuses(call)) cancel(call, false);
            }});
+  api.add({"/activity/interrupt",
+           http::Match::Exact,
+           {"POST"},
+           {"execute", "load"},
+           [this](http::Call& call) {
+             if (!refuses(call)) interrupt(call);
+           },
+           {.any = true}});
 }
 
 void Activity::add_console_routes() {
@@ -164,6 +173,12 @@ void Activity::cancel(const http::Call& call, bool of_console) {
   send(cancel);
 }
 
+void Activity::interrupt(const http::Call& call) {
+  const std::uint64_t key = call.target.parameters.options.cancel_key;
+  if (key == 0) return respond_error(api_, *call.exchange, 400, "cancel_key is missing; send that of the request");
+  send({.exchange = call.exchange, .id = "k" + std::to_string(key), .user = call.credentials, .by_key = true});
+}
+
 // Such a member numbers its requests from the same start after each restart, so the ID must still be in its list.
 void Activity::cancel_on_earlier_release(Cancel cancel) {
   members_.ask_all(request_for(pb::LookRequest::RUNNING), kResponseTime,
@@ -183,7 +198,7 @@ void Activity::cancel_on_earlier_release(Cancel cancel) {
 void Activity::send(const Cancel& cancel) {
   pb::LookRequest request;
   request.set_cancel(cancel.id);
-  cluster::fill(*request.mutable_user(), cancel.user);
+  if (!cancel.by_key) cluster::fill(*request.mutable_user(), cancel.user);
   members_.ask_all(
       request, kCancelTime, [this, cancel](const std::vector<Answer>& answers) { respond(cancel, answers); },
       [](const pb::LookResponse& said) { return said.owns_id() || said.canceled(); });
@@ -209,7 +224,8 @@ void Activity::respond(const Cancel& cancel, const std::vector<Answer>& answers)
                   "node " + refuser->member.node_id + " does not permit this; use the same -auth file on all nodes");
   if (const std::string silent = silent_in(answers); owner == answers.end() && !silent.empty())
     return refuse(503, "the ID may belong to a node that did not respond (" + silent + "); retry");
-  refuse(404, "no running statement or open transaction has this ID; it may have ended already");
+  refuse(404, "no running statement or open transaction has this ID in the database " + api_.database() +
+                  "; it may have ended already, or belong to another database");
 }
 
 }  // namespace rq::console

@@ -35,6 +35,7 @@ class Activity {
   void show_period(const http::Call& call);
   void set_slow_log(const http::Call& call);
   void cancel(const http::Call& call, bool of_console);
+  void interrupt(const http::Call& call);
   void cancel_on_earlier_release(Cancel cancel);
   void send(const Cancel& cancel);
   void respond(const Cancel& cancel, const std::vector<Answer>& answers) const;

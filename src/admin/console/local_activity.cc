@@ -99,6 +99,16 @@ Result<> cancel_write(store::Store& store, std::uint64_t run, int statement) {
   return store.cancel_running(run);
 }
 
+// Succeeds once the request has no write here that may still be stopped. Its own response has the outcome.
+Result<> interrupt_request(store::Store& store, std::uint64_t cancel_key) {
+  // The run is looked up first. If it is still the current one when it is stopped, it is the one that had the key.
+  const std::optional<replica::RunningEntry> entry = store.running_entry();
+  const Statements::Write write = store.statements().interrupt(cancel_key);
+  if (write == Statements::Write::None) return {};
+  if (write == Statements::Write::Applying && entry) return store.cancel_running(entry->id);
+  return fail(Errc::Busy, "the write waits for earlier ones, and can be stopped only when its turn comes");
+}
+
 // `name`: an ID without its process. Errc::NotFound: it has ended.
 Result<> cancel_named(store::Store& store, std::string_view name) {
   if (name.starts_with('t')) return cancel_transaction(store.transactions(), name);
@@ -182,11 +192,14 @@ void LocalActivity::put_transactions(store::Store& store, const sql::Redactor& r
 }
 
 void LocalActivity::cancel(store::Store& store, std::string_view id, pb::LookResponse& out) const {
-  if (!id.starts_with(prefix_)) return;
-  const Result<> canceled = cancel_named(store, id.substr(prefix_.size()));
+  const std::uint64_t key = id.starts_with('k') ? to_number<std::uint64_t>(id.substr(1)).value_or(0) : 0;
+  if (key != 0 && !store.is_leader()) return static_cast<void>(store.statements().interrupt(key));  // it may soon be
+  if (key == 0 && !id.starts_with(prefix_)) return;
+  const Result<> canceled = key != 0 ? interrupt_request(store, key) : cancel_named(store, id.substr(prefix_.size()));
   out.set_owns_id(true);
   out.set_canceled(canceled.has_value());
-  if (!canceled && canceled.error().code != Errc::NotFound) out.set_cannot_cancel(canceled.error().detail);
+  if (!canceled && (key != 0 || canceled.error().code != Errc::NotFound))
+    out.set_cannot_cancel(canceled.error().detail);
   out.set_cancel_undecided(!canceled && canceled.error().code == Errc::Timeout);
 }
 

@@ -2,7 +2,8 @@
 //
 // An ID is PROCESS-rNUMBER for a request, PROCESS-wNUMBER for the request on the apply thread, or PROCESS-tKEY for a
 // transaction. PROCESS is drawn at each start, so no ID of before a restart matches. If a request has several
-// statements, .POSITION follows; without it, the ID stands for whichever of them runs.
+// statements, .POSITION follows; without it, the ID stands for whichever of them runs. kKEY stands for the request with
+// that cancel_key, and belongs to the leader.
 //
 // Threads: all functions from any.
 #pragma once

@@ -7,7 +7,9 @@
 
 #include "base/address.h"
 #include "shell/effect.h"
+#include "shell/files.h"
 #include "shell/interrupt.h"
+#include "shell/json.h"
 #include "web/retry_after.h"
 #include "web/url_text.h"
 
@@ -18,6 +20,7 @@ constexpr int kRedirectsMax = 21;
 constexpr std::chrono::seconds kListening{25};
 constexpr std::chrono::seconds kRetryTime{30};
 constexpr std::chrono::seconds kPollTime{10};
+constexpr timespec kCancelPause{.tv_sec = 0, .tv_nsec = 100'000'000};
 
 bool is_redirect(int status) { return status == 301 || status == 302 || status == 307 || status == 308; }
 
@@ -60,14 +63,38 @@ Result<web::Response> Client::exchange(const web::Endpoint& to, const web::Reque
   std::optional<InterruptScope> scope;
   if (settings_.interactive || (may_change && !ignores_interrupts()))
     scope.emplace(http_, is_repeatable(request) ? Blocked::Stays : Blocked::Delivered);
-  if (interrupted() && !is_repeatable(request)) return fail_without_effect(Errc::Canceled, "interrupted");
-  Result<web::Response> response = http_.exchange(to, request, limits, sink);
+  gave_up_ = gave_up_ && interrupted();
+  if (gave_up_ || (interrupted() && !is_repeatable(request))) return fail_without_effect(Errc::Canceled, "interrupted");
+  web::Limits own = limits;
+  if (!cancel_parameter_.empty())
+    own.on_cancel = [&, first = true]() mutable { return std::exchange(first, false) && cancel_write(to); };
+  Result<web::Response> response = http_.exchange(to, request, own, sink);
   if (response) return response;
   Error& error = response.error();
   if (!may_change || error.code == Errc::Unreachable) error.effect = WriteEffect::None;
   if (error.code == Errc::Canceled && error.effect != WriteEffect::None)
     error.detail = "stopped waiting, but the request may still be running and take effect";
   return response;
+}
+
+// False: the write may still be running, and its response is not worth waiting for.
+bool Client::cancel_write(const web::Endpoint& host) {
+  http_.resume();
+  std::fputs(settings_.interactive ? "\n" : "", stderr);  // after the terminal's ^C
+  note_on_stderr("canceling the write; press Ctrl-C again to stop waiting for its outcome");
+  const web::Request request{.method = "POST",
+                             .target = settings_.prefix + database_path() + "activity/interrupt?" + cancel_parameter_};
+  const SystemClock clock;
+  const SteadyTime deadline = clock.now() + kRetryTime;
+  for (int attempt = 1; clock.now() < deadline; ++attempt) {
+    const Result<web::Response> response = http_.exchange(host, request, {.whole = kPollTime});
+    gave_up_ = !response && response.error().code == Errc::Canceled;
+    if (!response || (response->status != 409 && response->status != 503)) return response && response->status == 200;
+    const std::string reason = Json::parse(response->body).value_or(Json())["error"].text();
+    if (attempt == 10) note_on_stderr("not canceled yet: " + reason);
+    ::nanosleep(&kCancelPause, nullptr);
+  }
+  return false;
 }
 
 Result<web::Endpoint> Client::endpoint_of(std::string_view url) const {
@@ -116,6 +143,15 @@ Result<web::Response> Client::retry_while_busy(const web::Request& request, cons
 Result<web::Response> Client::send(web::Request request, Patience patience, const web::BodySink& sink) {
   request.target.insert(0, database_path());
   return fail_over(std::move(request), patience, sink);
+}
+
+Result<web::Response> Client::send_write(web::Request request, Patience patience) {
+  if (is_v10_) return send(std::move(request), patience);
+  cancel_parameter_ = "cancel_key=" + std::to_string(std::max<std::uint64_t>(SystemRng().next(), 1));
+  request.target += (request.target.find('?') == std::string::npos ? "?" : "&") + cancel_parameter_;
+  Result<web::Response> response = send(std::move(request), patience);
+  cancel_parameter_.clear();
+  return response;
 }
 
 Result<web::Response> Client::send_to_cluster(web::Request request, Patience patience) {

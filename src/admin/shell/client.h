@@ -2,7 +2,7 @@
 // follows redirects; never sends again what may have been done, unless it only reads. Used by one thread.
 //
 // Every error has its effect. Ctrl-C ends the wait for a response with Errc::Canceled, and from then until
-// clear_interrupt() only repeatable requests are sent, which lets the shell clean up.
+// clear_interrupt() only repeatable requests are sent, which lets the shell clean up. See also send_write().
 #pragma once
 
 #include <string>
@@ -32,7 +32,15 @@ class Client {
   // their detail that the request may have been done. A 503 with Retry-After and no effect is retried for 30 s.
   Result<web::Response> send(web::Request request, Patience patience = Patience::Whole, const web::BodySink& sink = {});
 
-  // The same for a route that is not under /d/NAME/.
+  // The same for SQL that may commit. The first Ctrl-C asks the cluster to cancel this very request, and the wait for
+  // its response, which has the outcome, continues. A second Ctrl-C ends the wait, as does the first if the server
+  // cannot cancel.
+  Result<web::Response> send_write(web::Request request, Patience patience);
+  // The server is rqlite v10, and must get exactly the requests of its own shell.
+  void assume_v10() { is_v10_ = true; }
+  bool is_v10() const { return is_v10_; }
+
+  // As send(), for a route that is not under /d/NAME/.
   Result<web::Response> send_to_cluster(web::Request request, Patience patience = Patience::Whole);
 
   // send(), send_once(), poll() and look() put d/NAME/ before their targets. Empty: the server chooses the database.
@@ -74,12 +82,16 @@ class Client {
                                const web::BodySink& sink);
   Result<web::Response> exchange(const web::Endpoint& to, const web::Request& request, const web::Limits& limits,
                                  const web::BodySink& sink = {});
+  bool cancel_write(const web::Endpoint& host);
   web::Limits limits_for(Patience patience) const;
 
   web::Client& http_;
   const Settings settings_;
   std::size_t current_ = 0;
   std::string database_;
+  std::string cancel_parameter_;  // during send_write()
+  bool is_v10_ = false;
+  bool gave_up_ = false;  // a second Ctrl-C has ended cancel_write(), so not even a cleanup may delay the user
 };
 
 // "host:port" with brackets around an IPv6 address allowed; `fallback` when no port is given.

@@ -129,6 +129,7 @@ bool Connection::needs_stateless(std::span<const std::string> texts, const Optio
 
 Result<Connection::Reply> Connection::run_atomically(const std::string& statements, Options options) {
   const bool may_commit = !in_transaction() && !options.repeatable;
+  options.may_commit = may_commit;
   Result<Reply> reply = try_atomically(statements, std::move(options));
   if (reply && !reply->stopped && reply->effect == WriteEffect::None) return reply;
   Error error = reply ? Error{Errc::Sql, reply->elements.back().result["error"].text(), reply->effect} : reply.error();
@@ -171,6 +172,7 @@ Result<Connection::Reply> Connection::run_with_retries(const std::string& statem
   SystemRng random;
   const Options options{.parameters = writes ? "&transaction&raft_index" : "&level=linearizable",
                         .repeatable = true,
+                        .may_commit = writes,
                         .idempotency_key = writes ? hex_text(random.next()) + hex_text(random.next()) : ""};
   const SystemClock clock;
   const WallTime deadline = clock.wall() + kFailoverTime;  // the steady clock stops while the machine is suspended
@@ -197,7 +199,7 @@ Result<Connection::Reply> Connection::run_with_retries(const std::string& statem
 
 void Connection::roll_back() {
   if (!in_transaction()) return;
-  static_cast<void>(post_in_session("", "&close", {.repeatable = true}));
+  static_cast<void>(post_in_session("", "&close", {.repeatable = true, .may_commit = false}));
   token_ = idle_token_;
 }
 
@@ -210,11 +212,12 @@ void Connection::reset() {
   query_only_ = false;
 }
 
-Result<Json> Connection::post(web::Request request, Client::Patience patience) {
+Result<Json> Connection::post(web::Request request, const Options& options) {
   request.method = "POST";
   status_ = 0;
   refused_ = false;
-  RQ_TRY(const web::Response response, client_.send(std::move(request), patience));
+  RQ_TRY(const web::Response response, options.may_commit ? client_.send_write(std::move(request), options.patience)
+                                                          : client_.send(std::move(request), options.patience));
   status_ = response.status;
   refused_ = stated_effect(response) == WriteEffect::None;
   if (status_ != 200)
@@ -234,7 +237,7 @@ Result<Json> Connection::post_in_session(const std::string& statements, const st
   web::Request request{.target = target_of("db/session", options.parameters + parameters + session),
                        .body = "[" + statements + "]",
                        .repeatable = options.repeatable || options.commits};
-  RQ_TRY(Json body, post(std::move(request), options.patience));
+  RQ_TRY(Json body, post(std::move(request), options));
   token_ = body["session"].text();
   if (body["transaction"].text() == "none") idle_token_ = token_;
   return body;
@@ -356,7 +359,7 @@ Result<Connection::Reply> Connection::post_stateless(std::string_view route, con
   for (const auto& [name, text] : settings) request.body += json_string(text) + ",";
   request.body.append(statements) += ']';
   if (!options.idempotency_key.empty()) request.headers.emplace_back("Idempotency-Key", options.idempotency_key);
-  RQ_TRY(Json body, post(std::move(request), options.patience));
+  RQ_TRY(Json body, post(std::move(request), options));
   Reply reply{.time = body["time"], .raft_index = number_of(body["raft_index"])};
   std::size_t index = 0;
   for (Json& result : body.take("results")) {
@@ -401,7 +404,7 @@ Result<Connection::Reply> Connection::load(std::span<const std::string> texts) {
   for (const auto& [name, text] : settings_) request.body += text;
   auto line = static_cast<std::uint64_t>(std::ranges::count(request.body, '\n')) + 1;
   request.body += joined(texts);
-  Result<Json> body = post(std::move(request), Client::Patience::Endless);
+  Result<Json> body = post(std::move(request), {.patience = Client::Patience::Endless});
   if (status_ == 401)
     return fail(Error{Errc::Unreachable, "unauthorized: a dump with virtual tables requires the permission 'load'",
                       body.error().effect});

@@ -83,7 +83,7 @@ class Connection {
   using Settings = std::map<std::string, std::string>;  // PRAGMA statements by name
 
   Result<Reply> try_atomically(const std::string& statements, Options options);
-  Result<Json> post(web::Request request, Client::Patience patience);
+  Result<Json> post(web::Request request, const Options& options);
   Result<Json> post_in_session(const std::string& statements, const std::string& parameters, const Options& options);
   Result<Json> learn_outcome_of_commit(Result<Json> response, const Options& options);
   Result<Reply> run_in_session(const std::string& statements, const std::string& parameters, const Options& options);

@@ -176,4 +176,9 @@ Result<> WholeFile::finish() {
   return {};
 }
 
+void note_on_stderr(const std::string& text) {
+  wipe_progress();
+  std::fputs(("note: " + text + "\n").c_str(), stderr);
+}
+
 }  // namespace rq::shell

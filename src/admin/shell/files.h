@@ -85,4 +85,7 @@ class WholeFile {
   std::string temporary_;  // empty: written directly
 };
 
+// Prints "note: TEXT" where it does not disturb a program that parses stdout.
+void note_on_stderr(const std::string& text);
+
 }  // namespace rq::shell

@@ -229,6 +229,9 @@ void Session::flush() {
     for (const Origin& origin : sent.origins) print(origin.after);
   }
   note_effect(reply ? reply->effect : reply.error().effect);
+  const auto has_error = [](const Connection::Element& one) { return one.result.has("error"); };
+  if (interrupted() && sent.may_commit && reply && std::ranges::none_of(reply->elements, has_error))
+    note_on_stderr("Ctrl-C came too late: the write was committed");
   place_ = place;
   follow_connection(sent, reply);
 }

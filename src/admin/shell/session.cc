@@ -147,9 +147,7 @@ void Session::error(const Error& problem) {
 
 void Session::note_effect(WriteEffect effect) {
   const std::string text(effect_note(effect));
-  if (text.empty()) return;
-  if (settings_.style != Style::Piped) return note(text);
-  std::fputs(("note: " + text + "\n").c_str(), stderr);  // stdout stays that of rqlite v10
+  if (!text.empty()) settings_.style == Style::Piped ? note_on_stderr(text) : note(text);
 }
 
 void Session::resume_input() {

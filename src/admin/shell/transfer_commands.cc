@@ -150,7 +150,8 @@ bool Session::include_journals(const std::string& path, bool packed, std::unique
 }
 
 std::optional<web::Response> Session::upload_database(web::Request request, bool is_image) {
-  Result<web::Response> response = client_.send(std::move(request), Client::Patience::Endless);
+  Result<web::Response> response = is_image ? client_.send(std::move(request), Client::Patience::Endless)
+                                            : client_.send_write(std::move(request), Client::Patience::Endless);
   schema_read_ = {};
   if (response) return *std::move(response);
   Error& problem = response.error();

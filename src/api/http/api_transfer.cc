@@ -272,6 +272,7 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
   void run(std::string&& text) {
     auto sql = std::make_shared<DbCall>(api_, call_, kPlainText);
     sql->request.set_render(render());
+    sql->options.cancel_key = call_.target.parameters.options.cancel_key;
     sql->routing = api_.routing(call_);
     sql->net_thread = exchange().net_thread;
     api_.backend_.sql(load_script(std::move(text), api_.backend_.enforces_foreign_keys(), std::move(sql)));

@@ -341,6 +341,7 @@ class DiscardingCall final : public session::SqlCall {
   DiscardingCall(std::shared_ptr<SqlCall> client, Error error) : client_(std::move(client)), error_(std::move(error)) {
     request = client_->request;
     routing = client_->routing;
+    options = client_->options;
     net_thread = client_->net_thread;
   }
   void done(session::SqlReply&& reply) override {

@@ -101,6 +101,10 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   RQ_CHECK(read_integer(pairs, "trailing_logs", out.trailing_logs));
   RQ_CHECK(read_index(pairs, "min_index", out.options.min_index));
   out.options.min_index_timeout = out.timeout;
+  if (const std::string* key = pairs.find("cancel_key")) {
+    out.options.cancel_key = to_number<std::uint64_t>(*key).value_or(0);
+    if (out.options.cancel_key == 0) return fail(Errc::BadRequest, "cancel_key must be a positive 64-bit integer");
+  }
   RQ_CHECK(read_integer(pairs, "max_rows", out.max_rows));
   out.pretty = flag("pretty");
   out.timings = flag("timings");

@@ -106,7 +106,9 @@ class Dispatcher::LocalJob final : public store::SqlJob {
   [[nodiscard]] std::chrono::milliseconds time_limit() const override {
     return time_limit_of(dispatcher_.context_.door.authority(), user);
   }
-  [[nodiscard]] bool canceled() const override { return call_->canceled(); }
+  [[nodiscard]] bool canceled() const override {
+    return call_->canceled() || dispatcher_.context_.store.statements().is_interrupted(options.cancel_key);
+  }
   bool on_net_thread(std::function<void()> work) override {
     return dispatcher_.context_.on_net_thread(call_->net_thread, std::move(work));
   }
@@ -140,7 +142,9 @@ class Dispatcher::LocalStep final : public transaction::TransactionCall {
     begun = call_->begun;
     counters = call_->transaction.counters;
   }
-  [[nodiscard]] bool canceled() const override { return call_->canceled(); }
+  [[nodiscard]] bool canceled() const override {
+    return call_->canceled() || dispatcher_.context_.store.statements().is_interrupted(options.cancel_key);
+  }
   bool on_net_thread(std::function<void()> work) override {
     return dispatcher_.context_.on_net_thread(call_->net_thread, std::move(work));
   }

@@ -17,13 +17,15 @@ namespace {
 class ForwardedJob final : public store::SqlJob {
  public:
   ForwardedJob(const ForwardedSql& node, Requester requester, std::string password)
-      : view_(node.view), leaving_(node.leaving), users_(node.door.authority()), password_(std::move(password)),
-        requester_(std::move(requester)) {}
+      : view_(node.view), statements_(node.store.statements()), leaving_(node.leaving), users_(node.door.authority()),
+        password_(std::move(password)), requester_(std::move(requester)) {}
   [[nodiscard]] std::function<bool()> revocation() const override {
     return revocation_check(users_, user, password_, request.kind());
   }
   [[nodiscard]] std::chrono::milliseconds time_limit() const override { return time_limit_of(users_, user); }
-  [[nodiscard]] bool canceled() const override { return requester_.responder->canceled(); }
+  [[nodiscard]] bool canceled() const override {
+    return requester_.responder->canceled() || statements_.is_interrupted(options.cancel_key);
+  }
 
  private:
   void finished(Result<command::Outcome>&& result) override {
@@ -36,6 +38,7 @@ class ForwardedJob final : public store::SqlJob {
   }
 
   const cluster::View& view_;
+  const sql::Statements& statements_;
   const std::atomic<bool>& leaving_;
   auth::Authority* const users_;
   const std::string password_;
@@ -44,8 +47,8 @@ class ForwardedJob final : public store::SqlJob {
 
 class ForwardedStep final : public transaction::TransactionCall {
  public:
-  ForwardedStep(Requester requester, bool knows_conflict)
-      : requester_(std::move(requester)), knows_conflict_(knows_conflict) {}
+  ForwardedStep(const ForwardedSql& node, Requester requester, bool knows_conflict)
+      : statements_(node.store.statements()), requester_(std::move(requester)), knows_conflict_(knows_conflict) {}
 
   void finished(Result<command::Outcome>&& result) override {
     if (!result && result.error().code == Errc::TransactionConflict && !knows_conflict_)
@@ -59,9 +62,12 @@ class ForwardedStep final : public transaction::TransactionCall {
     command::put(counters, *response.mutable_counters());
     send_outcome(requester_, request, *std::move(result), std::move(response));
   }
-  [[nodiscard]] bool canceled() const override { return requester_.responder->canceled(); }
+  [[nodiscard]] bool canceled() const override {
+    return requester_.responder->canceled() || statements_.is_interrupted(options.cancel_key);
+  }
 
  private:
+  const sql::Statements& statements_;
   const Requester requester_;
   const bool knows_conflict_;
 };
@@ -95,7 +101,7 @@ void serve_step(const ForwardedSql& node, pb::TransactionRequest& message, clust
   if (const Result<> room = reserve_for(message.request(), *responder); !room)
     return responder->reply(fail(room.error()));
   auto call = std::make_shared<ForwardedStep>(
-      Requester{std::move(responder), message.fetches() ? &node.results : nullptr}, message.knows_conflict());
+      node, Requester{std::move(responder), message.fetches() ? &node.results : nullptr}, message.knows_conflict());
   call->request.Swap(message.mutable_request());
   call->options = options_in(message);
   call->ticket = *ticket;

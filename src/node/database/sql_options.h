@@ -11,6 +11,7 @@ void put_options(const command::Options& options, Message& message) {
   message.set_linearizable_timeout_ns(options.linearizable_timeout.count());
   message.set_term(options.term.value);
   message.set_step(options.step);
+  message.set_cancel_key(options.cancel_key);
   message.set_numbered(options.numbered);
   if constexpr (requires { message.min_index(); }) {
     message.set_min_index(options.min_index.value);
@@ -24,6 +25,7 @@ command::Options options_in(const Message& message) {
   command::Options options{.linearizable_timeout = std::chrono::nanoseconds(message.linearizable_timeout_ns()),
                            .term = Term{message.term()},
                            .step = message.step(),
+                           .cancel_key = message.cancel_key(),
                            .numbered = message.numbered()};
   if constexpr (requires { message.min_index(); }) {
     options.min_index = Index{message.min_index()};

@@ -191,8 +191,13 @@ Result<Response> Client::Impl::receive(Connection& connection, const Limits& lim
         if (body == Body::Optional && parser.is_header_done() && !std::exchange(suffices, true) && !parser.is_done())
           waiter_.begin(kUnneededBodyWait, std::nullopt);
         if (!taken || parser.is_done()) return taken;
-        RQ_TRY(const bool more, connection.read());
-        if (!more) RQ_CHECK(parser.end());
+        const Result<bool> more = connection.read();
+        if (!more && more.error().code == Errc::Canceled && limits.on_cancel && limits.on_cancel()) {
+          waiter_.begin(limits.whole, limits.silence);
+          continue;
+        }
+        RQ_CHECK(more);
+        if (!*more) RQ_CHECK(parser.end());
         if (parser.is_done()) return {};
       }
     };

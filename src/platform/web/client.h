@@ -69,6 +69,9 @@ struct Limits {
   std::optional<std::chrono::nanoseconds> silence;  // without a byte either way
   std::size_t head_bytes = 64 * 1024;               // of the answer
   std::uint64_t body_bytes = 64ull << 20;           // of an answer that goes into no sink
+  // Called if the exchange is canceled after the request was sent; may be unset. It may resume() and make other
+  // exchanges. True: the wait for the response continues, and its time limits start again.
+  std::function<bool()> on_cancel = {};
 };
 constexpr std::uint64_t kAnySize = UINT64_MAX;
 

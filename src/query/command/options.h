@@ -20,6 +20,7 @@ struct Options {
   std::chrono::nanoseconds forward_timeout{0};
   Term term;               // a write may enter the log, and a transaction may be opened, only in this one; 0: in any
   std::uint32_t step = 0;  // its number among the requests of its transaction, from 1; 0: not checked
+  std::uint64_t cancel_key = 0;  // its client's secret for sql::Statements::interrupt(); 0: none
   bool freshness_strict = false;
   // The client numbers its requests and retries them itself (docs/design/0028-drivers.md). If it disconnects, a write
   // that still waits is withdrawn.

@@ -225,9 +225,9 @@ std::vector<Statements::Use> Statements::uses(const Redactor& redact) const {
 // ---- what runs
 
 Statements::Running::Running(Statements& all, const pb::Request& request, std::string_view user, SteadyTime begun,
-                             bool can_cancel, command::Progress* progress)
+                             bool can_cancel, command::Progress* progress, std::uint64_t cancel_key)
     : list_(all.running_[own_number()]), request_(request), user_(user), begun_(begun), can_cancel_(can_cancel),
-      progress_(progress) {
+      progress_(progress), cancel_key_(cancel_key) {
   const std::lock_guard lock(list_.mutex);
   number_ = ++list_.last_number * kPlaces + own_number();
   older_ = list_.newest;
@@ -296,6 +296,19 @@ Result<> Statements::cancel(Id id) {
   if (!one->can_cancel_ && !one->in_lock_wait_) return fail(Errc::Unsupported, kCannotCancel);
   one->progress_->cancel(id.statement);
   return {};
+}
+
+Statements::Write Statements::interrupt(std::uint64_t cancel_key) {
+  interrupted_[cancel_key % interrupted_.size()] = cancel_key;
+  for (List& list : running_) {
+    const std::lock_guard lock(list.mutex);
+    for (const Running* one = list.newest; one != nullptr; one = one->older_) {
+      if (one->cancel_key_ != cancel_key || one->can_cancel_) continue;
+      one->progress_->cancel(command::Progress::kAll);  // ends a wait for a lock
+      return one->waits_ == Waits::Log && one->progress_->running_since() ? Write::Applying : Write::Waiting;
+    }
+  }
+  return Write::None;
 }
 
 }  // namespace rq::sql

@@ -86,7 +86,7 @@ class Statements {
   class Running {
    public:
     Running(Statements& all, const pb::Request& request, std::string_view user, SteadyTime begun, bool can_cancel,
-            command::Progress* progress);
+            command::Progress* progress, std::uint64_t cancel_key = 0);
     ~Running();
     Running(const Running&) = delete;
     bool canceled() const { return progress_->canceled(); }
@@ -104,6 +104,7 @@ class Statements {
     const SteadyTime begun_;
     const bool can_cancel_;
     command::Progress* const progress_;
+    const std::uint64_t cancel_key_;
     std::atomic<Waits> waits_{Waits::Connection};
     bool in_lock_wait_ = false;  // guarded by the list's mutex
     std::uint64_t number_ = 0;
@@ -127,6 +128,14 @@ class Statements {
   static constexpr const char* kCannotCancel =
       "this write cannot be canceled while it waits; once it is being applied, cancel it by its new ID in the list";
 
+  // Makes is_interrupted() true for the requests with this key (command::Options), also for those that arrive later,
+  // and returns the state of the write that has it. Another key may displace this one, so clients repeat the call.
+  enum class Write : std::uint8_t { None, Waiting, Applying };
+  Write interrupt(std::uint64_t cancel_key);
+  bool is_interrupted(std::uint64_t cancel_key) const {
+    return cancel_key != 0 && interrupted_[cancel_key % interrupted_.size()] == cancel_key;
+  }
+
  private:
   struct Place;
   // Every write is in one: nothing is copied, and threads that begin requests don't meet.
@@ -140,6 +149,7 @@ class Statements {
   const WallTime since_;
   std::vector<Place> places_;
   mutable std::array<List, kPlaces> running_;
+  std::array<std::atomic<std::uint64_t>, 64> interrupted_{};
 };
 
 }  // namespace rq::sql

@@ -161,6 +161,8 @@ Result<RequestRun::Went> RequestRun::run_statements(const pb::Request& list, boo
     statement_ = &list.statements(i);
     const std::string& text = statement_->sql();
     if (text.empty()) continue;
+    // First, so that whoever sees this request's progress and then stops the running statement cannot hit another's.
+    if (entry_.supervised != nullptr) entry_.supervised->enter({proposal_, number_ - 1});
     progress.begin(i);
     text_begin_ = command::end_of(outcome_);
     text_begins_ = false;

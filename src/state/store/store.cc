@@ -828,6 +828,8 @@ void Store::hand_over(const std::shared_ptr<SqlJob>& job, std::chrono::nanosecon
 
 // `term`: if set, the request is valid only in that one, besides the job's own.
 void Store::hand_over(const std::shared_ptr<SqlJob>& job, const pb::Request& request, SteadyTime begun, Term term) {
+  if (statements_.is_interrupted(job->options.cancel_key))
+    return job->failed(without_effect(Errc::Canceled, "the write was canceled by its client, and has no effect"));
   if (const Term own = job->claim_ ? job->claim_ : job->options.term) term = term ? std::min(term, own) : own;
   auto proposal = admit(request, {.waiter = job, .facts = job->facts_, .begun = begun, .term = term});
   if (proposal) admission_.add(*std::move(proposal));
@@ -889,7 +891,7 @@ void Store::note_time(const SqlJob& job, std::chrono::nanoseconds took, Histogra
 // A request that turns out to be a write is listed again, as one that cannot be canceled here.
 void Store::list(SqlJob& job, Waits waits, bool write) {
   if (!job.listed_ || job.listed_->can_cancel() == write)
-    job.listed_.emplace(statements_, job.request, job.user, job.begun, !write, &job.progress_);
+    job.listed_.emplace(statements_, job.request, job.user, job.begun, !write, &job.progress_, job.options.cancel_key);
   job.listed_->waits_for(waits);
 }
 
