@@ -266,6 +266,7 @@ def test_doctor_and_recover_on_a_stopped_node():
         assert "[warn] database fine: this node's copy is quarantined: a test" in doctor(node)[1]
         assert recover(node.dir, "-database", found["fine"].name, "-trust", "n1")[0] == 0
         assert not (found["fine"] / "quarantine").exists()
+        assert "only the database main" in recover(node.dir, "-trust", "n1")[1]
         code, output = recover(node.dir, "-database", "stuck", "-skip", str(index + 1))
         assert code == 0 and f"requested for the entry at index {index + 1}" in output, output
         assert (found["stuck"] / "raft/skip.json").exists() and not Path(node.dir, "raft/skip.json").exists()

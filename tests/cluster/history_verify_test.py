@@ -118,6 +118,8 @@ def test_a_drill_reads_one_archive_and_writes_another_or_none():
     with archiving_cluster(1) as (cluster, archive, model):
         sync(create(cluster.leader(), "shop", TABLE, insert("real")))
         sync(cluster.leader())
+        for command in (["log"], ["restore", "-at", "latest", "-o", str(Path(cluster.base, "main.db"))]):
+            assert "only the database main; repeat it with -database for: shop" in archive.run(*command).stderr
         wipe(cluster)
         files = archive.files()
         other = Archive(Directory(Path(cluster.base, "other")), cluster.base)

@@ -223,5 +223,41 @@ def test_a_user_with_a_default_database():
             terminal.keys(".tables\n", r"\bt\b.*/shop> $")
 
 
+def test_commands_name_their_database_on_stderr_if_there_may_be_others():
+    commands = [".backup b.db", ".dump d.sql", ".restore b.db", ".boot b.db", ".erase", ".activity", ".cancel 1"]
+    commands += [".top", ".slow", ".slowlog off", ".sysdump s", ".tables", ".schema", ".indexes", ".snapshot", ".reap"]
+    commands += [".history", ".rewind latest", ".sync", ".stepdown", ".import missing.csv t", ".backfill t"]
+    with harness.Cluster(1) as cluster:
+        node = cluster.start().nodes[0]
+        assert shell(node, "-e", ".backup b.db") == (0, "backup file written successfully\n", "")
+        run(node, "-e", ".create shop")
+        for flags, current, other in (([], "main", "shop"), (["-D", "shop"], "shop", "main")):
+            _, out, err = shell(node, *flags, *each(*commands))
+            for name in (text.split()[0] for text in commands):
+                assert f"note: {name} covers only the database {current}; the cluster also has {other}" in err, err
+            assert "covers only" not in out and f"has this ID in the database {current}" in err, (out, err)
+        _, out, err = shell(node, stdin=".backup b.db\n")
+        assert "covers only the database main" in err and "covers only" not in out, (out, err)
+        assert shell(node, "-e", ".backup --all all")[2] == ""
+
+
+def test_a_user_who_may_not_list_databases_is_told_the_name():
+    base = tempfile.mkdtemp(prefix="rq-shell-")
+    users = [
+        {"username": "*", "perms": ["ready"]},
+        {"username": "root", "password": "p", "perms": ["all"]},
+        {"username": "ann", "password": "p", "perms": ["backup"]},
+        {"username": "bob", "password": "p", "perms": ["backup@shop"], "database": "shop"},
+    ]
+    Path(base, "users.json").write_text(json.dumps(users))
+    with harness.Cluster(1, ["-auth", base + "/users.json"], base) as cluster:
+        node = cluster.nodes[0].start().wait_ready()
+        run(node, "-u", "root:p", "-e", ".create shop")
+        for user, current in (("ann:p", "main"), ("bob:p", "shop")):
+            code, out, err = shell(node, "-u", user, "-e", ".backup b.db")
+            assert (code, out) == (0, "backup file written successfully\n"), (code, out, err)
+            assert f"covers only the database {current} (the shell cannot list any others)" in err, err
+
+
 if __name__ == "__main__":
     harness.run_tests("shell databases", globals())

@@ -1,7 +1,6 @@
 // .activity, .cancel, .top, .slow and .slowlog (docs/reference/http.md#activity).
 #include <algorithm>
 
-#include "base/database_name.h"
 #include "base/go_text.h"
 #include "base/json_writer.h"
 #include "base/strings.h"
@@ -158,8 +157,6 @@ void Session::run_slow(const std::string& argument) {
   for (std::size_t i = 0; i < std::min(causes.size(), kSlowCauses); ++i)
     print(std::to_string(i + 1) + ". " + cause_text(causes[i]));
   if (std::chrono::seconds(now - period->from) > std::chrono::days(7)) note("records are deleted after 7 days");
-  if ((client_.database().empty() || client_.database() == kMainDatabase) && has_named_databases())
-    note("this covers only the current database; select another with .use NAME");
   note_incomplete((*json)["nodes"]);
 }
 

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <array>
 
 #include "base/database_name.h"
 #include "base/go_text.h"
@@ -195,6 +196,17 @@ bool concerns_users(std::string_view command) {
          command == ".users";
 }
 
+// Whether its report could be mistaken for one about the whole cluster, or about another database.
+bool covers_one_database(std::string_view command, std::string_view argument) {
+  static constexpr auto kCommands = std::to_array<std::string_view>(
+      {".activity", ".backfill", ".boot",     ".cancel",  ".dump",   ".erase",  ".history", ".import",
+       ".indexes",  ".reap",     ".restore",  ".rewind",  ".schema", ".slow",   ".slowlog", ".snapshot",
+       ".stepdown", ".sysdump",  ".tables",   ".top",     ".watch"});
+  if (command == ".backup") return argument.substr(0, argument.find(' ')) != "--all";
+  if (command == ".sync") return argument.find("-all") == std::string_view::npos;
+  return std::ranges::count(kCommands, command) > 0;
+}
+
 std::string id_body(const std::string& id) {
   std::string body = "{\"id\":";
   append_json_string(body, id);
@@ -242,6 +254,8 @@ void Session::execute(std::string_view text) {
     if (command->run != &Session::run_read && command->run != &Session::run_exit) setting_scope_.add_other();
     const std::size_t blank = text.find_first_of(" \t");
     const std::string argument(blank == std::string_view::npos ? "" : text.substr(blank + 1));
+    if (!client_.is_v10() && covers_one_database(command->name, argument)) note_database(command->name);
+    if (interrupted()) return error(Error{Errc::Canceled, "interrupted"});
     std::optional<InterruptScope> between_requests;
     const bool reads_file = command->run == &Session::run_read || command->run == &Session::run_import;
     if (reads_file && settings_.style == Style::Interactive) between_requests.emplace();

@@ -26,15 +26,18 @@ Json joined_ids(const Json& ids) {
   return Json::string(text);
 }
 
+std::vector<std::string> names_in(const web::Response& list) {
+  std::vector<std::string> names;
+  for (const Json& entry : Json::parse(list.body).value_or(Json()).take("databases"))
+    names.push_back(entry["name"].text());
+  return names;
+}
+
 }  // namespace
 
 std::vector<std::string> Session::database_names() {
-  std::vector<std::string> names;
   const Result<web::Response> response = client_.look_at_cluster("databases");
-  if (!response || response->status != 200) return names;
-  for (const Json& entry : Json::parse(response->body).value_or(Json()).take("databases"))
-    names.push_back(entry["name"].text());
-  return names;
+  return response && response->status == 200 ? names_in(*response) : std::vector<std::string>();
 }
 
 std::optional<web::Response> Session::request_databases(web::Request request, std::string_view permission) {
@@ -136,12 +139,35 @@ void Session::abandon_input() {
   if (done_ || !scripts_.empty()) note("the rest of the input is not executed, because it is meant for that database");
 }
 
-void Session::learn_default_database() {
-  if (!settings_.has_user || !client_.database().empty()) return;
+std::string Session::current_database() {
+  if (!client_.database().empty()) return client_.database();
+  if (!settings_.has_user) return std::string(kMainDatabase);
   const Result<web::Response> response = client_.look("console/api/me");
-  if (!response || response->status != 200) return;
+  if (!response || response->status != 200) return {};
   const std::string name = Json::parse(response->body).value_or(Json())["default_database"].text();
-  if (is_database_name(name)) client_.use(name);
+  return name.empty() ? std::string(kMainDatabase) : name;
+}
+
+void Session::learn_default_database() {
+  if (const std::string name = current_database(); name != kMainDatabase && is_database_name(name)) client_.use(name);
+}
+
+// It says nothing only if `main` is known to be the only database, as on a server whose release lacks the route.
+void Session::note_database(std::string_view command) {
+  const Result<web::Response> response = client_.look_at_cluster("databases");
+  if (interrupted() || (response ? response->status == 404 : response.error().code == Errc::Unreachable)) return;
+  const bool listed = response && response->status == 200;
+  std::vector<std::string> others = listed ? names_in(*response) : std::vector<std::string>();
+  const bool selects_other = !client_.database().empty() && client_.database() != kMainDatabase;
+  if (listed && !selects_other && std::ranges::count(others, kMainDatabase) == std::ssize(others)) return;
+  const std::string current = current_database();
+  std::erase(others, current);
+  std::string text = std::string(command) + " covers only " +
+                     (current.empty() ? "the user's default database" : "the database " + current);
+  if (!listed) text += " (the shell cannot list any others)";
+  if (!others.empty()) text += "; the cluster also has " + joined(others);
+  if (client_.database().empty()) text += ". Select another with -D NAME or .use NAME";
+  note_on_stderr(text);
 }
 
 void Session::run_databases(const std::string& argument) {

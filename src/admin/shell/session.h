@@ -234,6 +234,8 @@ class Session {
   void reset_session();
   Result<bool> has_database(const std::string& name);
   bool has_named_databases();
+  std::string current_database();  // empty: the user's default, whose name is unknown
+  void note_database(std::string_view command);
   // True: the error was reported.
   bool refused_as_selection(std::string_view statement);
   bool refused_as_database_and_file(std::string_view command, std::string_view argument);

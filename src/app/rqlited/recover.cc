@@ -187,6 +187,8 @@ Result<> run(const std::string& dir, const std::string& database, const std::str
   // The repair has succeeded, so a failure to list must not change the exit code.
   const Result<std::vector<ops::StoredDatabase>> copies = databases_in(disk, dir);
   if (!copies) return std::printf("copies        cannot be listed: %s\n", copies.error().text().c_str()), Result<>();
+  if (database.empty() && !copies->empty() && (skip != 0 || !trusted.empty()))
+    (void)std::fputs("warning: -skip and -trust cover only the database main; select another with -database\n", stderr);
   for (const ops::StoredDatabase& copy : *copies) std::printf("copy of       %s\n", copy_line(copy).c_str());
   return {};
 }

@@ -211,7 +211,6 @@ Result<int> history_log(HistoryCommand& command) {
   }
   if (printer.has_printed()) return 0;
   if (!command.flags.user.empty()) command.warn("found no such write by the user " + command.flags.user);
-  command.warn_of_other_databases();
   return 0;
 }
 

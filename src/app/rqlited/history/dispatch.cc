@@ -202,6 +202,7 @@ Result<int> run(const Subcommand& subcommand, const HistoryFlags& flags) {
       return fail(Errc::NotFound, "the archive has no timeline of database " + flags.database +
                                       "; it was never written, or `rqlited history list` shows another name");
   }
+  if (subcommand.name != "list") command.warn_of_other_databases();  // list shows them
   Result<int> status = subcommand.run(command);
   if (!status) return fail(command.with_full_directory(status.error()));
   if (std::fflush(stdout) != 0 && errno != EPIPE) return fail(Errc::Io, "cannot write to standard output");

@@ -180,7 +180,6 @@ Result<int> history_verify(HistoryCommand& command) {
     }));
     RQ_CHECK(printed);
   }
-  command.warn_of_other_databases();
   return failed ? fail(Errc::Corrupt, "some states of the archive are not restorable") : Result<int>(0);
 }
 
