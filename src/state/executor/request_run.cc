@@ -937,6 +937,8 @@ Result<RequestRun::Went> RequestRun::run_step(const std::string& text, const pb:
   std::optional<RowHooks> hooks;
   if (step.is_row_change()) hooks.emplace(writer_.connection(), rq_row_hooks{.mode = RQ_ROWS_APPLY});
   RQ_TRY(const Went went, run_text(text));
+  if (sql::RowObserver* const observer = writer_.capture().observer(); observer != nullptr && step.has_original())
+    observer->repeated(step.original().sql());
   if (went == Went::Lost) return went;
   const command::Counters after = command::counters_in(step.after());
   const bool is_as_seen = hooks ? writer_.changes() == 1 : counters_of(writer_) == after;
