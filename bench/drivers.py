@@ -13,23 +13,15 @@ from servers import CLIENTS, TOP
 from stand import Stand
 
 GROUP = "drivers"
-MODULE = f"""module bench
-
-go 1.19
-
-require github.com/jackc/pgx/v5 v5.5.5
-
-replace rqlitepp => {CLIENTS}/go
-"""
 
 
 @functools.cache
 def program(name: str) -> str:
-    """It is built outside of the source tree, because it needs modules from the network."""
+    """It is built outside of the source tree, because RQLITE_CLIENTS can name another driver."""
     folder = Path(TOP, "build/bench/go")
     shutil.copytree(Path(__file__).parent / "go", folder, dirs_exist_ok=True)
-    (folder / "go.mod").write_text(MODULE)
-    for command in (["mod", "tidy"], ["build", "-buildvcs=false", "-o", f"bin/{name}", f"./{name}"]):
+    driver = ["mod", "edit", f"-replace=rqlitepp={CLIENTS}/go"]
+    for command in (driver, ["build", "-buildvcs=false", "-o", f"bin/{name}", f"./{name}"]):
         subprocess.run(["go", *command], cwd=folder, env=os.environ | {"CGO_ENABLED": "0"}, check=True)
     return str(folder / "bin" / name)
 

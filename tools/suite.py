@@ -37,6 +37,7 @@ SKIP_LINE = re.compile(r"^(?:\w+: )?skip(?:ped)?[,:]? \S.*|^.* \.\.\. skipped .*
 EXPECTED_SKIPS = [
     "no systemd-analyze",  # ./dev does not install an init system for one example
     "a sanitizer multiplies the memory",
+    "go.mod needs a newer Go",  # two programs of ./dev clients use libraries that Debian 12's Go cannot compile
 ]
 
 

@@ -37,6 +37,15 @@ def write_examples(source: str, folder: str) -> None:
         },
         "libsql-go": {"retry.go": "package main\n\n" + example("Go")},
         "libsql-rs": {"retry.rs": example("Rust")},
+        "driver-gorm": {"open.go": "package main\n\n" + driver_example("GORM", "develop/go.md")},
+        "driver-go-workers": {
+            "order.go": "package main\n\n" + driver_example("Transactions and errors", "develop/go.md"),
+            "pool.go": "package main\n\n" + driver_example("Pools and goroutines", "develop/go.md"),
+        },
+        "driver-java": {
+            "Example.java": driver_example("Connect", "develop/java.md"),
+            "Orders.java": driver_example("Transactions", "develop/java.md"),
+        },
     }
     for name, code in files.get(source, {}).items():
         Path(folder, name).write_text(code, encoding="utf-8")

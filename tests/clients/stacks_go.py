@@ -6,14 +6,16 @@ import sys
 from pathlib import Path
 
 from installation import HERE, Availability, build, call, tool
-from manual import driver_example
+from manual import driver_example, write_examples
 
 
 def create_module(source: str, folder: str, frameworks: dict[str, str]) -> str:
     """Copies a program and clients/go out of the checkout. Returns the versions of the frameworks' modules."""
     go = tool("go")
     shutil.copytree(os.path.join(HERE, "../../clients/go"), os.path.join(folder, "driver"), dirs_exist_ok=True)
-    shutil.copytree(os.path.join(HERE, source), folder, dirs_exist_ok=True)
+    pins = shutil.ignore_patterns("go.mod", "go.sum")  # they are for go vet
+    shutil.copytree(os.path.join(HERE, source), folder, ignore=pins, dirs_exist_ok=True)
+    write_examples(source, folder)
     if not os.path.exists(os.path.join(folder, "go.sum")):
         replacements = "replace rqlitepp => ./driver\nreplace rqlitepp/rqlitegorm => ./driver/rqlitegorm\n"
         Path(folder, "go.mod").write_text("module clients.test\n\n" + replacements)
@@ -46,8 +48,6 @@ class GoWorkers:
             "Bun": "github.com/uptrace/bun",
         }
         versions = create_module("driver-go-workers", folder, frameworks)
-        for name, heading in (("order.go", "Transactions and errors"), ("pool.go", "Pools and goroutines")):
-            Path(folder, name).write_text("package main\n\n" + driver_example(heading, "develop/go.md"))
         build(["env", "CGO_ENABLED=0", "go", "build", "-buildvcs=false", "-o", "workers", "."], folder)
         return [sys.executable, os.path.join(HERE, "driver_go_workers_test.py")], versions
 
@@ -59,7 +59,6 @@ class Gorm:
         self.arguments = arguments
 
     def install(self, folder: str) -> tuple[list[str], str]:
-        Path(folder, "open.go").write_text("package main\n\n" + driver_example("GORM", "develop/go.md"))
         versions = create_module("driver-gorm", folder, {"GORM": "gorm.io/gorm"})
         build(["env", "CGO_ENABLED=0", "go", "build", "-buildvcs=false", "-o", "shop", "."], folder)
         return ["./shop", *self.arguments], versions

@@ -4,11 +4,11 @@ import re
 import shutil
 import sys
 import zipfile
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 
 from installation import HERE, Availability, build, call, tool
-from manual import TOP, driver_example
+from manual import TOP, driver_example, write_examples
 
 JVM_OPTIONS = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 
@@ -25,15 +25,13 @@ class Maven:
     source: str
     test: list[str]
     reported_artifacts: str
-    examples: dict[str, str] = field(default_factory=dict)  # from a class name to a heading of the manual
 
     def install(self, folder: str) -> tuple[list[str], str]:
         repository = f"-Dmaven.repo.local={Path(folder).parent / 'maven'}"
         environment = ["env", "MAVEN_OPTS=" + " ".join(JVM_OPTIONS)]
         maven = [*environment, tool("mvn"), "-q", repository]
         shutil.copytree(Path(HERE, self.source), folder, dirs_exist_ok=True)
-        for name, heading in self.examples.items():
-            Path(folder, name + ".java").write_text(driver_example(heading, "develop/java.md"))
+        write_examples(self.source, folder)
         build([str(TOP / "clients/java/build"), "driver.jar"], folder)
         install = [*maven, "-B", "org.apache.maven.plugins:maven-install-plugin:3.1.3:install-file"]
         if "rqlitepp-hibernate" in Path(folder, "pom.xml").read_text():
@@ -76,12 +74,7 @@ class SpringShop:
 
 
 CLIENTS = {
-    "rqlitepp-java": Maven(
-        "driver-java",
-        ["driver_compare_test.py", "java"],
-        "hibernate|flyway|liquibase|jooq",
-        {"Example": "Connect", "Orders": "Transactions"},
-    ),
+    "rqlitepp-java": Maven("driver-java", ["driver_compare_test.py", "java"], "hibernate|flyway|liquibase|jooq"),
     "rqlitepp-spring": SPRING,
     "availability-spring": Availability("Go", SpringShop()),
 }

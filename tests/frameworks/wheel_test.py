@@ -1,4 +1,4 @@
-"""The installed wheel is complete, and its imports exist. mypy cannot check those, because Django has no types."""
+"""The installed wheel is complete, and its imports exist."""
 
 import ast
 import importlib.metadata

@@ -2,58 +2,50 @@
 """Runs the usual linters on every source file that exempt.txt does not list.
 
 C++: clang-format and clang-tidy. Rust: rustfmt and clippy. Python: ruff, and mypy unless it is a test. Shell:
-shellcheck. Go: gofmt and go vet. Java: checkstyle. TypeScript and JavaScript: Biome, and tsc for a project. Protocol
-Buffers and the C fragments that SQLite includes: clang-format. A linter that is missing is a failure, and so is a file
-of a kind that languages.py does not know. The tree is walked, because a bare machine has no git.
+shellcheck. Go: gofmt and go vet. Java: checkstyle and javac -Xlint. JavaScript: Biome. TypeScript and the console:
+Biome and tsc. Protocol Buffers and the C fragments that SQLite includes: clang-format. A linter that is missing is a
+failure, and so is a file that its linter did not read, or of a kind that languages.py does not know. The tree is
+walked, because a bare machine has no git.
 """
 
 import argparse
-import fcntl
+import hashlib
 import json
 import os
 import re
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import clang_tidy
+import go_vet
+import javac
+from common import CACHE, HERE, TOP, Skipped, all_files, locked, output_of, project_of, run, unread
 from languages import language_of
 
-HERE = Path(__file__).resolve().parent
-TOP = HERE.parent.parent
-CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "rqlitepp"  # shared by all clones
-SKIPPED_DIRECTORIES = {".git", ".cache", "__pycache__", "node_modules"}
-SKIPPED_AT_TOP = {"build", "target"}
+CONSOLE_SETTINGS = Path("tools/console")
 
-Check = Callable[[list[str]], list[str]]  # files -> problems
+Results = Sequence[str | Skipped]  # each string is a problem
+Check = Callable[[list[str]], Results]
 
 
-def all_files() -> Iterator[str]:
-    for root, directories, names in os.walk(TOP):
-        skipped = SKIPPED_DIRECTORIES | (SKIPPED_AT_TOP if Path(root) == TOP else set())
-        directories[:] = sorted(set(directories) - skipped)
-        yield from (os.path.relpath(os.path.join(root, name), TOP) for name in sorted(names))
-
-
-def run(*command: str | Path) -> list[str]:
-    done = subprocess.run(command, cwd=TOP, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-    return [done.stdout.strip() or f"{command[0]} exited with {done.returncode}"] if done.returncode else []
-
-
-def ruff() -> Path:
-    """Debian 12 has no ruff: the pinned version is installed into the cache."""
-    environment, wanted = CACHE / "lint-tools", (HERE / "requirements.txt").read_text()
-    environment.mkdir(parents=True, exist_ok=True)
-    installed = environment / "installed.txt"
-    with (environment / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not installed.exists() or installed.read_text() != wanted:
+def python_tools() -> Path:
+    """The directory of ruff and mypy. Debian 12 has no ruff, and its mypy cannot follow imports into Django. mypy finds
+    the frameworks in its own environment."""
+    lists = [HERE / "requirements.txt", TOP / "tests/frameworks/requirements.txt"]
+    wanted = sys.version + "".join(path.read_text() for path in lists)
+    with locked(CACHE / "lint-tools" / hashlib.sha256(wanted.encode()).hexdigest()[:16]) as environment:
+        if not (environment / "installed").exists():
             subprocess.run([sys.executable, "-m", "venv", environment], check=True)
-            pip = [str(environment / "bin/pip"), "install", "--quiet", "--disable-pip-version-check"]
-            subprocess.run([*pip, "--only-binary=:all:", "-r", str(HERE / "requirements.txt")], check=True)
-            installed.write_text(wanted)
-    return environment / "bin/ruff"
+            pip = [str(environment / "bin/pip"), "install", "--quiet", "--disable-pip-version-check", "--no-compile"]
+            subprocess.run([*pip, "--no-deps", "--only-binary=:all:", *(f"-r{path}" for path in lists)], check=True)
+            (environment / "installed").touch()
+    return environment / "bin"
+
+
+def ruff(command: str, *arguments: str) -> list[str]:
+    return run(python_tools() / "ruff", command, "--no-cache", *arguments)
 
 
 def rustfmt(files: list[str], fix: bool) -> list[str]:
@@ -75,23 +67,25 @@ def clippy(files: list[str]) -> list[str]:
     command = ["tools/cargo", ".", "clippy", "--workspace", "--all-targets", "--release", "--message-format=json"]
     done = subprocess.run([*command, "--", "--cap-lints=warn"], cwd=TOP, capture_output=True, text=True, check=False)
     problems = {done.stderr.strip()} if done.returncode else set()
-    for line in done.stdout.splitlines():
-        message = json.loads(line).get("message", {})
+    read: list[str] = []
+    for event in map(json.loads, done.stdout.splitlines()):
+        message = event.get("message", {})
         if any(span["is_primary"] and span["file_name"] in files for span in message.get("spans", [])):
             problems.add(message["rendered"])
-    return sorted(problems)
+        for built in map(Path, event.get("filenames", [])):
+            rule = built.with_name(built.stem.removeprefix("lib") + ".d")  # rustc lists its inputs there
+            read += map(os.path.normpath, rule.read_text().split()) if rule.exists() else []
+    return sorted(problems) + ([] if done.returncode else unread(files, read, "no crate of Cargo.toml compiles it"))
 
 
 def mypy(files: list[str]) -> list[str]:
     """One directory at a time: scripts import their neighbors by bare names, which may repeat elsewhere."""
-    sources = [name for name in files if not name.startswith("tests/") and not name.endswith("_test.py")]
     options = ["--strict", "--follow-imports=silent", "--allow-untyped-calls", "--cache-dir=build/mypy"]
     problems = []
-    for directory in sorted({os.path.dirname(name) for name in sources}):
-        # The frameworks that the driver extends are not installed.
-        more = ["--ignore-missing-imports", "--allow-subclassing-any", "--allow-untyped-decorators"]
-        more = more if directory.startswith("clients/") else []
-        problems += run("mypy", *options, *more, *(name for name in sources if os.path.dirname(name) == directory))
+    with locked(TOP / "build/mypy"):
+        for directory in sorted({os.path.dirname(name) for name in files}):
+            own = [name for name in files if os.path.dirname(name) == directory]
+            problems += run(python_tools() / "mypy", *options, *own)
     return problems
 
 
@@ -102,20 +96,10 @@ def gofmt(files: list[str], fix: bool) -> list[str]:
     return [output] if (output := (done.stdout + done.stderr).strip()) else []
 
 
-def go_vet(files: list[str]) -> list[str]:
-    """Only modules that have no dependencies, or whose dependencies are already downloaded, as by ./dev clients."""
-
-    def go(module: Path, *arguments: str) -> list[str]:
-        return run("env", "-C", module, "CGO_ENABLED=0", "GOPROXY=off", "go", *arguments)
-
-    def is_complete(module: Path) -> bool:
-        return "GOPROXY=off" not in "".join(go(module, "list", "-deps", "."))
-
-    directories = sorted({TOP / os.path.dirname(name) for name in files})
-    modules = [one for one in directories if (one / "go.mod").exists() and is_complete(one)]
-    found = [(module, go(module, "vet", ".")) for module in modules]
-    file_name = re.compile(r"(?:\./)?(\w+\.go:)")
-    return [file_name.sub(rf"{module.relative_to(TOP)}/\1", one) for module, problems in found for one in problems]
+def checkstyle(files: list[str]) -> list[str]:
+    """Its exit code is the number of findings, modulo 256."""
+    code, output = output_of("checkstyle", "-c", HERE / "checkstyle.xml", *files)
+    return [output] if code or "[ERROR]" in output else []
 
 
 def node_modules() -> Path:
@@ -124,16 +108,32 @@ def node_modules() -> Path:
     return Path(subprocess.check_output([sys.executable, "-B", installer], text=True).splitlines()[-1])
 
 
-def biome(files: list[str], fix: bool) -> list[str]:
-    options = [f"--config-path={HERE / 'biome-typescript.json'}", "--error-on-warnings", *["--write"] * fix]
-    return run(node_modules() / ".bin/biome", "check", "--colors=off", *options, *files)
+def biome(files: list[str], settings: Path, fix: bool) -> list[str]:
+    options = [f"--config-path={settings}", "--error-on-warnings", "--max-diagnostics=none", *["--write"] * fix]
+    code, output = output_of(node_modules() / ".bin/biome", "check", "--colors=off", *options, *files)
+    if not re.search(rf"^Checked {len(files)} file", output, re.M):
+        return [f"Biome did not read all of these {len(files)} files: {' '.join(files)}\n{output}"]
+    return [output] if code else []
 
 
 def tsc(files: list[str]) -> list[str]:
-    """Only projects: the programs of ./dev clients need packages from the network."""
-    projects = sorted({up for name in files for up in Path(name).parents if (TOP / up / "tsconfig.json").exists()})
-    compiler = node_modules() / "typescript/lib/tsc.js"
-    return [problem for project in projects for problem in run("node", compiler, "--noEmit", "--project", project)]
+    """Files outside of any project are checked with the types of Node.js alone."""
+    modules = node_modules()
+    projects: dict[Path | None, list[str]] = {}
+    for name in files:
+        is_console = name.startswith("src/admin/console/web/")
+        projects.setdefault(CONSOLE_SETTINGS if is_console else project_of(name, "tsconfig.json"), []).append(name)
+    # skipLibCheck would also skip our own declaration files.
+    compiler = ["node", str(modules / "typescript/lib/tsc.js"), "--noEmit", "--listFiles", "--skipLibCheck", "false"]
+    problems = []
+    for project, own in projects.items():
+        alone = ["--ignoreConfig", "--strict", "--types", "node", "--typeRoots", str(modules / "@types"), *own]
+        code, output = output_of(*compiler, *(["--project", str(project)] if project else alone))
+        read = [os.path.relpath(line, TOP) for line in output.splitlines() if line.startswith("/")]
+        if code:
+            problems.append("\n".join(line for line in output.splitlines() if not line.startswith("/")))
+        problems += unread(own, read, f"{project}/tsconfig.json does not include it")
+    return problems
 
 
 def unknown_kind(files: list[str]) -> list[str]:
@@ -150,16 +150,31 @@ def linters(build: Path, fix: bool) -> dict[str, tuple[str, Check]]:
         "clang-tidy": ("c++", lambda files: clang_tidy.check(TOP, build, CACHE / "clang-tidy-passed", files)),
         "rustfmt": ("rust", lambda files: rustfmt(files, fix)),
         "clippy": ("rust", clippy),
-        "ruff": ("python", lambda files: run(ruff(), "check", "--no-cache", "--fix" if fix else "--no-fix", *files)),
-        "ruff-format": ("python", lambda files: run(ruff(), "format", "--no-cache", *["--diff"][fix:], *files)),
+        "ruff": ("python python-test", lambda files: ruff("check", "--fix" if fix else "--no-fix", *files)),
+        "ruff-format": ("python python-test", lambda files: ruff("format", *["--diff"][fix:], *files)),
         "mypy": ("python", mypy),
         "gofmt": ("go", lambda files: gofmt(files, fix)),
-        "go-vet": ("go", go_vet),
-        "checkstyle": ("java", lambda files: run("checkstyle", "-c", HERE / "checkstyle.xml", *files)),
-        "biome": ("typescript", lambda files: biome(files, fix)),
-        "tsc": ("typescript", tsc),
+        "go-vet": ("go", go_vet.check),
+        "checkstyle": ("java", checkstyle),
+        "javac": ("java", javac.check),
+        "biome": ("typescript javascript", lambda files: biome(files, HERE / "biome-typescript.json", fix)),
+        "biome-console": ("console-script console-style", lambda files: biome(files, CONSOLE_SETTINGS, fix)),
+        "tsc": ("typescript console-script", tsc),
         "shellcheck": ("shell", lambda files: run("shellcheck", *files)),
     }
+
+
+def report(linter: str, files: list[str], results: Results) -> str:
+    """Prints the results, and returns the verdict. It is empty if the linter read no file."""
+    problems = [one for one in results if isinstance(one, str)]
+    skips = [one for one in results if isinstance(one, Skipped)]
+    count = len(files) - sum(len(one.files) for one in skips)
+    verdict = "FAIL" if problems else "ok" if count else ""
+    if verdict:
+        print(f"{verdict:4} {linter} ({count} file{'s' * (count != 1)})", *problems, sep="\n")
+    for one in skips:
+        print(f"skip {linter}: {' '.join(one.files)}: {one.reason}")
+    return verdict
 
 
 def main() -> int:
@@ -175,20 +190,19 @@ def main() -> int:
     chosen = [os.path.relpath(path.resolve(), TOP) for path in options.files] or present
     if missing := set(chosen) - set(present):
         parser.error("no such file in the repository: " + ", ".join(sorted(missing)))
-    results = {"exempt.txt": [f"{name} is gone: move or delete its line" for name in sorted(exempt - set(present))]}
+    gone = [f"{name} is gone: move or delete its line" for name in sorted(exempt - set(present))]
+    verdicts = [report("exempt.txt", sorted(exempt), gone)]
     language = {name: language_of(TOP, name) for name in chosen if name not in exempt}
     for linter, (languages, check) in linters(options.build.resolve(), options.fix).items():
         files = [name for name in language if language[name] in languages.split()]
         if files and (not options.only or linter in options.only):
             try:
-                results[linter] = check(files)
+                results = check(files)
             except (OSError, subprocess.CalledProcessError) as error:
-                results[linter] = [f"cannot run: {error}; ./dev lint installs the linters"]
-    for linter, problems in results.items():
-        print("FAIL" if problems else "ok  ", linter, *("\n" + problem for problem in problems))
-    failed = sum(1 for problems in results.values() if problems)
-    print(f"lint: {len(results) - failed} passed, {failed} failed")
-    return 1 if failed else 0
+                results = [f"cannot run: {error}; ./dev lint installs the linters"]
+            verdicts.append(report(linter, files, results))
+    print(f"lint: {verdicts.count('ok')} passed, {verdicts.count('FAIL')} failed")
+    return 1 if "FAIL" in verdicts else 0
 
 
 if __name__ == "__main__":

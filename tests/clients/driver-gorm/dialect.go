@@ -86,7 +86,7 @@ func checkIDs(db *gorm.DB) {
 	check(db.Delete(&deleted).Error)
 	check(db.Create(&next).Error)
 	expect(next.ID > deleted.ID && output.Len() == 0, next, output.String())
-	for range 2 {
+	for i := 0; i < 2; i++ {
 		check(db.Create(&Legacy{}).Error)
 	}
 	expect(strings.Count(output.String(), "the table legacies") == 1, output.String())
