@@ -141,7 +141,7 @@ def test_table_grants_suffice():
         token = fields(cluster.start().shell(*SHOP, "-e", ".user add eve read@shop:orders --database shop"))
         eve = ("-u", "eve:" + token["secret"])
         output = cluster.shell(*eve, "-D", "shop", *each(".tables", ".schema", "SELECT item FROM orders"))
-        assert "CREATE TABLE cards" in output and output.endswith("teapot\n"), output
+        assert "CREATE TABLE cards" in output and "\nteapot\nnote: .tables covers only" in output, output
         assert "permission denied for table cards" in cluster.shell(*eve, "-e", "SELECT * FROM cards", status=1)
         assert orders(token) == [("teapot",)]
         with Terminal(cluster.nodes[0].http, "--profile", str(cluster.directory / "admin.toml"), *eve) as terminal:
