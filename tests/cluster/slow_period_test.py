@@ -109,7 +109,7 @@ def test_the_record_has_no_values_and_outlives_its_leader():
         shop.execute(*["UPDATE t SET v = 0 WHERE v = -1"] * 200)
         assert "200 calls" in cause(shop, "scan", lambda one: "UPDATE" in one["statements"][0])["summary"]
         text = shell(leader, ".slow 8d")
-        assert "FROM t" not in text and "only the current database" in text and "after 7 days" in text, text
+        assert "FROM t" not in text and "only the database main" in text and "after 7 days" in text, text
 
         def stored():
             files = [path.read_bytes() for path in Path(other.dir).glob("databases/*/activity/[0-9]*")]
