@@ -31,11 +31,13 @@ std::optional<Error> SqlJob::why_withdrawn() const {
   const SteadyTime now = store_->clock_.now();
   if (now >= row_wait_until_) {
     return Error{.code = Errc::Busy,
-                 .detail = "timed out waiting for a row lock, which another transaction holds; retry later "
-                           "(PRAGMA busy_timeout sets the limit)",
+                 .detail =
+                     "timed out waiting for a row lock, which another transaction holds; retry later "
+                     "(PRAGMA busy_timeout sets the limit)",
                  .cause = Cause::Locked};
   }
-  if (now >= forwarded_until_ || (options.numbered && canceled())) return client_has_left();
+  if (now >= forwarded_until_ || ((options.numbered || options.cancel_key != 0) && canceled()))
+    return client_has_left();
   return std::nullopt;
 }
 
