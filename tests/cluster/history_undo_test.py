@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """`history undo`, `history log` and the guide to point-in-time recovery, on a cluster from `rqlited init`."""
 
+import contextlib
 import json
 import re
 import sys
@@ -14,7 +15,9 @@ from harness import BINARY, Node, assert_equal_databases, run_tests, wait_for
 from secure_cluster import SecureCluster
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "docs"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "clients/python"))
 import docs_test
+import rqlitepp
 
 GUIDE = "operate/point-in-time-recovery.md"
 SHOP = """
@@ -259,13 +262,40 @@ def test_a_new_row_does_not_get_the_values_of_a_deleted_row_with_its_key():
         path = undo_file(cluster, index)
         write(node, "DELETE FROM users WHERE name = 'Bo'", "INSERT INTO users(name) VALUES('Cy')")
         conflict = "users (id=2): may have been replaced"
-        assert conflict in cluster.shell("-f", str(path), status=1)
+        assert re.search(re.escape(conflict) + ".*-trust-keys", cluster.shell("-f", str(path), status=1))
         path.unlink()
         write(node, "UPDATE users SET name = 'Ida' WHERE id = 1")
         assert conflict in history(cluster, "undo", "-index", index, status=1)
+        assert "-trust-keys" in history(cluster, "undo", "-index", index, "-json", status=1)
         assert conflict not in history(cluster, "undo", "-index", index, "-trust-keys")
         cluster.shell("-f", str(undo_file(cluster, index, "-skip-conflicts")))
         assert node.rows("SELECT name, city FROM users") == [["Ida", "Rome"], ["Cy", None]]
+
+
+def test_the_rows_that_a_later_write_set_to_the_same_value_are_named():
+    with SecureCluster(1) as cluster:
+        node = cluster.start().leader()
+        numbers = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100)"
+        write(node, "PRAGMA row_locks=ON")
+        write(node, "CREATE TABLE bills(id INTEGER PRIMARY KEY, status, seen)")
+        write(node, f"{numbers} INSERT INTO bills(status) SELECT 'open' FROM n")
+        cluster.shell("-e", ".sync")
+        index = write(node, "UPDATE bills SET status = 'paid'")
+        write(node, "UPDATE bills SET seen = 1", "UPDATE bills SET status = 'paid' WHERE id > 70")
+        # With row locks, the log has these as assignments of status, and of seen alone.
+        url = f"rqlites://admin:{node.password('admin')}@{node.http_addr}?ca={node.ca}&transaction_mode=read_committed"
+        with contextlib.closing(rqlitepp.connect(url, autocommit=False)) as connection:
+            connection.execute("UPDATE bills SET seen = 1 WHERE id < 3")
+            connection.execute("UPDATE bills SET status = ?, seen = 2 WHERE id IN (3, 4)", ["paid"])
+            connection.commit()
+        assert any(b"UPDATE OR ABORT" in one.read_bytes() for one in Path(node.dir).glob("raft/wal-*"))
+        warnings = json.JSONDecoder().raw_decode(history(cluster, "undo", "-index", index, "-json"))[0]["warnings"]
+        assert [one["row"] for one in warnings] == [f"id={i}" for i in (3, 4, *range(71, 101))]
+        summary = history(cluster, "undo", "-index", index, "-o", "undo.sql")
+        assert "warning: bills (id=3): a later write set it to the same value" in summary
+        assert summary.count("warning: ") == 21 and "warning: 12 more rows of bills" in summary, summary
+        cluster.shell("-f", "undo.sql")
+        assert node.rows("SELECT DISTINCT status FROM bills") == [["open"]]
 
 
 def test_the_rows_of_a_renamed_table_are_conflicts_unless_keys_are_trusted():

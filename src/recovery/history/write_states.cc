@@ -45,6 +45,9 @@ struct SwitchedObserver final : sql::RowObserver {
   void changing(const Change& change) override {
     if (target != nullptr) target->changing(change);
   }
+  void repeated(std::string_view original_sql) override {
+    if (target != nullptr) target->repeated(original_sql);
+  }
   sql::RowObserver* target = nullptr;
 };
 

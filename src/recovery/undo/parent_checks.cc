@@ -123,7 +123,7 @@ Result<std::string> may_get_new_parent(Workspace& workspace, const Plan& plan, c
 // Whether the script gives u a reference that it lacks at present. Any other would have the same parent without the
 // write. Other checks ensure that the new versions of the rows are present.
 std::string restores_reference(const TableChange& child, const Reference& reference) {
-  const std::string is_written = child.old_rows.changes(reference.from);
+  std::string is_written = child.old_rows.changes(reference.from);
   const Object &before = child.old_rows.table, &after = child.new_rows.table;
   if (!has_columns(&after, reference.from) || key_list(before) != key_list(after) || before.rowid != after.rowid)
     return is_written;

@@ -53,6 +53,15 @@ class TestDatabase {
   }
   void must(const std::string& sql) { EXPECT_EQ(run(sql), "") << sql; }
 
+  // As the server applies a statement of a transaction with row locks.
+  void repeat_row_change(const std::string& change, std::string_view original_sql) {
+    rq_row_hooks hooks{.mode = RQ_ROWS_APPLY};
+    rq_begin_row_hooks(db_, &hooks);
+    must(change);
+    rq_end_row_hooks(db_);
+    trace.repeated(original_sql);
+  }
+
   // Runs the write that undo() reverses.
   std::string write(const std::string& sql) {
     before_ = image();

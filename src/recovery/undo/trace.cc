@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/letters.h"
+#include "sql/tokens.h"
 
 namespace rq::undo {
 namespace {
@@ -23,6 +24,14 @@ Key key_in_hook(sqlite3* db, int (*read)(sqlite3*, int, sqlite3_value**)) {
   return key;
 }
 
+std::uint64_t with_text(std::uint64_t hash, std::string_view text) {
+  return XXH3_64bits_withSeed(text.data(), text.size(), hash);
+}
+
+std::uint64_t with_number(std::uint64_t hash, std::pair<sqlite3_int64, double> number) {
+  return XXH3_64bits_withSeed(&number, sizeof number, hash);
+}
+
 // The hook shows a whole REAL as the integer that SQLite stores for it, so both get the same hash.
 std::uint64_t hash_of(std::string_view table, std::span<sqlite3_value* const> key) {
   std::uint64_t hash = XXH3_64bits(lower_case(table).data(), table.size());
@@ -31,21 +40,50 @@ std::uint64_t hash_of(std::string_view table, std::span<sqlite3_value* const> ke
       const void* const bytes = type == SQLITE_TEXT ? sqlite3_value_text(value) : sqlite3_value_blob(value);
       hash = XXH3_64bits_withSeed(bytes, static_cast<std::size_t>(sqlite3_value_bytes(value)), hash);
     } else {
-      const std::pair number(sqlite3_value_int64(value), sqlite3_value_double(value) + 0.0);
-      hash = XXH3_64bits_withSeed(&number, sizeof number, hash);
+      hash = with_number(hash, {sqlite3_value_int64(value), sqlite3_value_double(value) + 0.0});
     }
   }
   return hash;
 }
 
+// The columns in all SET clauses of the statement, in lower case.
+std::set<std::string> assigned_columns(std::string_view statement) {
+  std::set<std::string> columns;
+  for (sql::TokenCursor tokens(statement); !tokens.at_end(); tokens.advance()) {
+    sql::TokenCursor list = tokens;
+    for (bool more = list.take("set"); more; more = list.take(",")) {
+      sql::TokenCursor assignment(list.take_element());
+      std::set<std::string> names;
+      assignment.take("(");
+      do names.insert(lower_case(assignment.take_name().value_or("")));
+      while (assignment.take(","));
+      assignment.take(")");
+      if (assignment.take("=")) columns.merge(names);
+    }
+  }
+  return columns;
+}
+
 }  // namespace
+
+void NewKeys::add(std::uint64_t hash, std::int64_t run) {
+  keys_.emplace_back(hash, run);
+  if (keys_.size() > 2 * sorted_keys_) compact();
+}
+
+// Keeps only the last run of each key.
+void NewKeys::compact() {
+  std::ranges::sort(keys_, std::greater());
+  keys_.erase(std::ranges::unique(keys_, {}, [](const auto& key) { return key.first; }).begin(), keys_.end());
+  sorted_keys_ = keys_.size();
+}
 
 void NewKeys::add_rename(std::string_view table) { new_names_.insert(lower_case(table)); }
 
 bool NewKeys::has_rename(std::string_view table) const { return new_names_.contains(lower_case(table)); }
 
 std::int64_t NewKeys::last_run(std::string_view table, std::span<sqlite3_value* const> key) {
-  if (std::exchange(sorted_keys_, keys_.size()) != keys_.size()) std::ranges::sort(keys_, std::greater());
+  if (sorted_keys_ != keys_.size()) compact();
   const std::uint64_t hash = hash_of(table, key);
   const auto found = std::ranges::lower_bound(keys_, std::pair(hash, INT64_MAX), std::greater());
   return found != keys_.end() && found->first == hash ? found->second : 0;
@@ -62,6 +100,7 @@ void Trace::begin_run() {
 void Trace::end_run() {
   RQ_ASSERT(in_run_);
   in_run_ = false;
+  for (const auto& [table, rows] : touched_) written_.insert(table);
 }
 
 void Trace::changing(const Change& change) {
@@ -73,13 +112,34 @@ void Trace::changing(const Change& change) {
     cleared_ |= in_run_;
   } else if (change.operation == SQLITE_ALTER_TABLE) {
     current_keys().add_rename(change.table);
+    if (in_run_) written_.insert(lower_case(change.table));
   } else {
     if (in_run_) note_touched(change);
-    if (change.operation == SQLITE_DELETE)
-      note_deletion(change);
-    else if (!is_reinserting(change.db))
-      note_key(change, replaced_key);
+    if (change.operation == SQLITE_DELETE) return note_deletion(change);
+    if (is_reinserting(change.db)) return;
+    note_key(change, replaced_key);
+    if (!in_run_ && written_.contains(lower_case(change.table))) note_assignments(change);
   }
+}
+
+void Trace::note_assignments(const Change& change) {
+  const Key key = key_in_hook(change.db, sqlite3_preupdate_new);
+  if (std::ranges::count(key, nullptr) > 0) return note_gap();
+  std::uint64_t row = hash_of(change.table, key);
+  if (key.empty()) row = with_number(row, {change.new_rowid, static_cast<double>(change.new_rowid)});
+  if (change.operation == SQLITE_INSERT) return later_assignments.add(with_text(row, ""), runs_);
+  // A row change assigns the columns that differ, or an arbitrary one if none does.
+  if (rq_repeats_row_change(change.db) != 0) return updated_rows_.push_back(row);
+  for (int i = 0, count = rq_changed_table(change.db).columns; i < count; ++i)
+    if (const char* const name = rq_changed_column(change.db, i); name != nullptr && rq_is_assigned(change.db, i) != 0)
+      later_assignments.add(with_text(row, lower_case(name)), runs_);
+}
+
+void Trace::repeated(std::string_view original_sql) {
+  if (updated_rows_.empty()) return;
+  for (const std::string& column : assigned_columns(original_sql))
+    for (const std::uint64_t row : updated_rows_) later_assignments.add(with_text(row, column), runs_);
+  updated_rows_.clear();
 }
 
 bool Trace::is_reinserting(sqlite3* db) {

@@ -3,8 +3,10 @@
 //   1. During a run of the writes to undo, the rows that it touches. Only these need to be compared.
 //   2. The keys that writes give to a row, separately for those to undo and for the others. An earlier row with such a
 //      key has been replaced. So have all rows under a name to which a table is renamed.
+//   3. The columns that the other writes assign, even without changing them, in the tables that a run has written.
 //
-// Both err on the safe side: they include changes that were rolled back. The second takes 16 bytes for each key.
+// All err on the safe side: they include changes that were rolled back. The last two take up to 32 bytes for each key
+// or assigned value.
 // Threads: one at a time.
 #pragma once
 
@@ -32,7 +34,7 @@ inline constexpr const char* kReinsertionMarker = "rq_undo_reinserting";
 // Keys are in the order of the table's columns.
 class NewKeys {
  public:
-  void add(std::uint64_t hash, std::int64_t run) { keys_.emplace_back(hash, run); }
+  void add(std::uint64_t hash, std::int64_t run);
   void add_rename(std::string_view table);
 
   // The number of the last run, from 1, in or after which a row got this key; 0: none.
@@ -40,6 +42,8 @@ class NewKeys {
   bool has_rename(std::string_view table) const;
 
  private:
+  void compact();
+
   std::deque<std::pair<std::uint64_t, std::int64_t>> keys_;  // a hash of the table and key, and the run
   std::size_t sorted_keys_ = 0;
   std::set<std::string> new_names_;  // in lower case
@@ -59,6 +63,7 @@ class Trace final : public sql::RowObserver {
   void end_run();
   void note_gap() { has_gap_ = true; }  // some later writes were not observed
   void changing(const Change& change) override;
+  void repeated(std::string_view original_sql) override;
 
   std::int64_t runs() const { return runs_; }  // that have begun
   bool has_gap() const { return has_gap_; }
@@ -66,12 +71,15 @@ class Trace final : public sql::RowObserver {
 
   NewKeys undone_keys, later_keys;  // from the runs, and from the other writes
   NewKeys overwritten_keys;         // instead of later_keys, if REPLACE has just deleted the row with that key
+  // The key or else the rowid, followed by the column's name in lower case, or by '' if the row was inserted.
+  NewKeys later_assignments;
 
  private:
   NewKeys& current_keys() { return in_run_ ? undone_keys : later_keys; }
   void note_touched(const Change& change);
   void note_deletion(const Change& change);
   void note_key(const Change& change, std::optional<std::uint64_t> replaced_key);
+  void note_assignments(const Change& change);
   bool is_reinserting(sqlite3* db);
 
   std::int64_t runs_ = 0;
@@ -80,6 +88,8 @@ class Trace final : public sql::RowObserver {
   bool cleared_ = false;                       // the run has emptied some table
   std::optional<std::uint64_t> replaced_key_;  // its hash, if the last change was a deletion by REPLACE
   std::map<std::string, Touched> touched_;     // by the table's name in lower case
+  std::set<std::string> written_;              // by any run, likewise
+  std::vector<std::uint64_t> updated_rows_;    // by the row changes of a statement that repeated() has yet to name
 };
 
 }  // namespace rq::undo

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "undo/rehearsal.h"
+#include "undo/repeated_values.h"
 #include "undo/script.h"
 
 namespace rq::undo {
@@ -15,9 +16,12 @@ Result<Report> plan_and_write(const Options& options, const Sink& sink) {
   RQ_TRY(Plan plan, make_plan(workspace, options, report));
   if (options.trace->has_gap() && !options.trust_keys)
     report.notes.emplace_back("some later writes could not be replayed, so a change of any column is a conflict");
+  if (options.trace->has_gap())
+    report.notes.emplace_back("writes that could not be replayed may have set rows to the same values again");
   RQ_CHECK(assign_groups(workspace, plan));
   RQ_TRY(const Steps steps, make_steps(workspace, plan, report));
   RQ_CHECK(rehearse(workspace, plan, steps, report));
+  RQ_CHECK(report_repeated_values(workspace, plan, report));
   bool has_work = !report.other_changes.empty();
   for (const TableChange& change : plan.tables) {
     TableSummary& table = report.tables.emplace_back(change.summary);

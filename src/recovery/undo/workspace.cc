@@ -55,7 +55,7 @@ Result<> Workspace::open(const Options& options) {
   trace_ = options.trace;
   for (const auto& [name, keys] :
        {std::pair("rq_inserted_in", &trace_->undone_keys), std::pair("rq_inserted_after", &trace_->later_keys),
-        std::pair("rq_overwritten", &trace_->overwritten_keys)}) {
+        std::pair("rq_overwritten", &trace_->overwritten_keys), std::pair("rq_assigned", &trace_->later_assignments)}) {
     const int code = sqlite3_create_function(connection_->handle(), name, -1, SQLITE_UTF8 | SQLITE_DIRECTONLY, keys,
                                              call_last_run, nullptr, nullptr);
     if (code != SQLITE_OK) return fail(connection_->error(code));

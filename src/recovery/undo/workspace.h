@@ -25,7 +25,7 @@ using Strings = std::vector<std::string>;
 class Workspace {
  public:
   // Without Options::after, that state must be attached later. SQL can call NewKeys::last_run() as
-  // rq_inserted_in(TABLE, KEY...), and likewise as rq_inserted_after() and rq_overwritten().
+  // rq_inserted_in(TABLE, KEY...), and likewise as rq_inserted_after(), rq_overwritten() and rq_assigned().
   Result<> open(const Options& options);
   Result<> attach(const char* state, const std::string& path);  // later writes to the file are not visible
   const Trace& trace() const { return *trace_; }

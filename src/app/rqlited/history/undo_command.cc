@@ -15,7 +15,7 @@
 namespace rq::app {
 namespace {
 
-constexpr std::size_t kListedMax = 20;  // requests, and conflicts of each table
+constexpr std::size_t kListedMax = 20;  // requests, and conflicts or warnings of each table
 
 // Selects the requests that the flags mean, and describes them.
 class UndoneRequests {
@@ -86,21 +86,28 @@ std::string tables_text(const std::vector<undo::TableSummary>& tables) {
   return text;
 }
 
+bool suspects_keys(const undo::Report& report) {
+  return std::ranges::any_of(report.conflicts,
+                             [](const auto& one) { return one.reason.ends_with(undo::kMayBeReplaced); });
+}
+
 std::string report_text(const undo::Report& report, const history::Mark& present) {
   std::string text = report.tables.empty() ? "" : tables_text(report.tables);
   const auto add = [&text](const std::string& line) { text += history::printable(line) + "\n"; };
   for (const std::string& change : report.other_changes) add("The write " + change + ".");
-  for (const undo::TableSummary& table : report.tables) {
-    std::size_t count = 0;
-    for (const undo::Conflict& conflict : report.conflicts)
-      if (conflict.table == table.name && ++count <= kListedMax)
-        add("conflict: " + table.name + " (" + conflict.row + "): " + conflict.reason);
-    if (count > kListedMax)
-      add("conflict: " + std::to_string(count - kListedMax) + " more rows of " + table.name + "; -json lists all");
-  }
-  if (std::ranges::any_of(report.conflicts, [](const auto& one) { return one.reason.ends_with(undo::kMayBeReplaced); }))
-    add("note: if these are the same rows, rewritten by REPLACE or a migration, add -trust-keys; if they are new rows, "
-        "that would give them the data of the old ones");
+  const auto add_rows = [&](const std::string& kind, const std::vector<undo::Conflict>& rows) {
+    for (const undo::TableSummary& table : report.tables) {
+      std::size_t count = 0;
+      for (const undo::Conflict& one : rows)
+        if (one.table == table.name && ++count <= kListedMax)
+          add(kind + table.name + " (" + one.row + "): " + one.reason);
+      if (count > kListedMax)
+        add(kind + std::to_string(count - kListedMax) + " more rows of " + table.name + "; -json lists all");
+    }
+  };
+  add_rows("conflict: ", report.conflicts);
+  add_rows("warning: ", report.warnings);
+  if (suspects_keys(report)) add(std::string("note: ") + undo::kTrustKeysAdvice);
   for (const std::string& note : report.notes) add("note: " + note);
   return text + "Checked against the later writes up to " + describe(present) + ".";
 }
@@ -122,13 +129,15 @@ void put_report(JsonTree& tree, const undo::Report& report) {
     one["conflicts"] = table.conflicts;
     return restore::json_of(one);
   }));
-  tree["conflicts"].set_raw(restore::json_array(report.conflicts, [](const undo::Conflict& conflict) {
+  const auto row = [](const undo::Conflict& conflict) {
     JsonTree one;
     one["table"] = conflict.table;
     one["row"] = conflict.row;
     one["reason"] = conflict.reason;
     return restore::json_of(one);
-  }));
+  };
+  tree["conflicts"].set_raw(restore::json_array(report.conflicts, row));
+  tree["warnings"].set_raw(restore::json_array(report.warnings, row));
 }
 
 class UndoCommand final : private sql::Cancellation {
@@ -151,10 +160,13 @@ class UndoCommand final : private sql::Cancellation {
     if (report.has_script) return 0;
     if (report.conflicts.empty())
       return fail(Errc::BadRequest, "there is nothing to undo: the write changed no rows and no schema");
-    if (flags_.skip_conflicts) return fail(Errc::BadRequest, "there is nothing to undo: all rows are in conflict");
+    const std::string advice = suspects_keys(report) ? "; if no key was given to a different row, add -trust-keys" : "";
+    if (flags_.skip_conflicts)
+      return fail(Errc::BadRequest, "there is nothing to undo: all rows are in conflict" + advice);
     return fail(Errc::BadRequest,
                 "later writes conflict with the undo, or it has already been applied; to leave those rows as they are "
-                "and undo the rest, add -skip-conflicts");
+                "and undo the rest, add -skip-conflicts" +
+                    advice);
   }
 
  private:
