@@ -94,11 +94,12 @@ Result<std::vector<std::string>> names_in(io::Disk& disk, const std::string& dir
 Result<> find_in_directory(io::Disk& disk, const std::string& dir, Leftovers& found) {
   RQ_TRY(const std::vector<std::string> names, names_in(disk, dir));
   const ledger::Paths live = ledger::paths_in(dir);
+  const std::string prefix = dir + "/", staging = prefix + "staging/";
   for (const std::string& name : names) {
     const auto is_it = [&name](const std::string& one) {
       return name == one || name == one + ".tmp" || name == one + ".new";
     };
-    const std::string path = dir + "/" + name;
+    const std::string path = prefix + name;
     if (path == live.database || path == live.wal || path == live.shm || std::ranges::any_of(kAccountedFor, is_it))
       continue;
     if (std::ranges::count(kWorkDirectories, name) > 0) {
@@ -110,7 +111,6 @@ Result<> find_in_directory(io::Disk& disk, const std::string& dir, Leftovers& fo
       (is_copy ? found.copies : found.unknown).push_back(path);
     }
   }
-  const std::string staging = dir + "/staging/";
   RQ_TRY(const std::vector<std::string> staged, names_in(disk, staging));
   for (const std::string& name : staged)
     if (name != "disk-probe" && !name.ends_with(".note"))
