@@ -7,14 +7,18 @@ import contextlib
 import csv
 import gzip
 import io
+import json
 import os
 import random
 import re
 import sqlite3
 import struct
+import urllib.parse
+import urllib.request
 from decimal import Decimal
 
 from real_server import each, harness, shell, write
+from rewind_test import Terminal
 
 FIRST, LAST = map(int, os.environ.get("RQ_SEEDS", "1-5").split("-"))
 SEEDS = range(FIRST, LAST + 1)
@@ -228,6 +232,90 @@ def test_import_reports_null_words_but_not_dates():
         assert run(node, ".import t.csv t --header --null NULL") == ("2 rows imported\n", "")
 
 
+def test_import_reports_what_sqlite_does_not_read_as_a_date():
+    dates = ["2024-01-31", "2024-01-31 03:04", "2024-01-31T03:04:05.678Z", "2024-01-31T03:04+01:00", "0001-01-01"]
+    dates += ["31.01.2024", "1/31/24", "31-Jan-2024", "2024/01/31", "2024-1-31", "2024-13-01", "2024-01-31 3:04"]
+    dates += ["2024-01-31 03:04:05 PM", "2024-01-31 03:04:05,6", "2024-01-31 03:04:05+01", " 2024-01-31", "n/a"]
+    times = ["03:04", "03:04:05.6", "3:04", "03:04 PM", "25:00"]
+    plain = sqlite3.connect(":memory:")
+    is_text = {field: plain.execute("SELECT julianday(?) IS NULL", [field]).fetchone()[0] for field in dates + times}
+    numbers = {"45322": True, "45322.5": True, "20240131": True, "1706670245": False, "-631152000000": False}
+    cases = [("DATE" if i % 2 else "timestamp(6)", field, is_text[field] and "text") for i, field in enumerate(dates)]
+    cases += [("TIME", field, is_text[field] and "text") for field in times]
+    cases += [("DATETIME", field, is_serial and "a number") for field, is_serial in numbers.items()]
+    cases += [("DATE", "03:04", "text"), ("DATE", "2023-02-29", "text"), ("TEXT", "1/31/24", False)]
+    with one_node() as node:
+        write(node, "t.csv", "\t".join(field for _, field, _ in cases))
+        create = "CREATE TABLE t(" + ",".join(f"c{i} {kind}" for i, (kind, _, _) in enumerate(cases)) + ")"
+        out, notes = run(node, create, ".import t.csv t --sep '\t'")
+        found = dict(re.findall(r"column 'c(\d+)': 1 value was stored as (.*), not as a date", notes))
+        assert found == {str(i): form for i, (_, _, form) in enumerate(cases) if form}, notes
+        assert out.endswith("1 row imported\n"), out
+
+
+def test_a_datatype_mismatch_names_its_column():
+    with one_node() as node:
+        write(node, "t.csv", "a,id\nx,1\ny,A7\n")
+        run(node, "CREATE TABLE t(a, id INTEGER PRIMARY KEY)")
+        for before in ([], ["BEGIN"]):
+            code, _, error = shell(node, *each(*before, ".import t.csv t"))
+            assert code == 1 and "line 3: datatype mismatch: column 'id' is an INTEGER PRIMARY KEY" in error, error
+
+
+def shown(node, query):
+    """The first column, which must be the same in every mode that converts values."""
+    values = [row["v"] for row in json.loads(run(node, ".mode json", query)[0], parse_int=str, parse_float=str)]
+    modes = ["column", "csv", "line", "box", "table", "markdown", "html", "tabs", "list"]
+    out = run(node, *(text for mode in modes for text in (f".mode {mode}", query)))[0]
+    assert all(len(re.findall(rf"(?m)(^|[ >]){re.escape(one)}($|[ <])", out)) == len(modes) for one in values), out
+    return values
+
+
+def test_values_without_a_converted_form_are_shown_as_stored():
+    milliseconds = [631152000000, 157766400000, 86400000, -3600000, -631152000000, 253402300800000, 2**63 - 1]
+    columns = [
+        ("DATE", [*map(str, milliseconds)], [*map(str, milliseconds)]),
+        ("TIMESTAMP", ["1714558830250", "-2208988800000"], ["2024-05-01T10:20:30.25Z", "1900-01-01T00:00:00Z"]),
+        ("DATETIME", ["'2024-05-01 10:20:30+24:00'", "'infinity'"], ["2024-05-01 10:20:30+24:00", "infinity"]),
+        ("DATE", ["-90000000", "86400000"], ["-90000000", "86400000"]),
+        ("REAL", ["9e999", "-9e999"], ["9e999", "-9e999"]),
+        ("BOOLEAN", ["-1"], ["-1"]),
+        ("VARCHAR(16)", ["x'00ff'"], ["x'00ff'"]),
+    ]
+    with one_node() as node:
+        for kind, literals, wanted in columns:
+            insert = "INSERT INTO t VALUES" + ",".join(f"({one})" for one in literals)
+            run(node, "DROP TABLE IF EXISTS t", f"CREATE TABLE t(v {kind})", insert)
+            assert shown(node, "SELECT v FROM t") == wanted, kind
+            assert shown(node, "UPDATE t SET v = v RETURNING v") == wanted, kind
+            assert all(one in run(node, stdin="SELECT v FROM t\n")[0] for one in wanted), kind
+
+
+def test_only_a_script_takes_small_integers_for_seconds():
+    with one_node() as node:
+        run(node, "CREATE TABLE t(v DATE)", "INSERT INTO t VALUES(1706670245)")
+        out, note = run(node, "SELECT v FROM t")
+        assert "2024-01-31T03:04:05Z" in out and "column 'v' are shown as Unix seconds" in note, (out, note)
+        with Terminal(node.http) as terminal:
+            terminal.keys("SELECT v FROM t;\r", r"\| 1706670245 ")
+
+
+def test_other_values_are_shown_as_the_api_converts_them():
+    literals = ["NULL", "0", "1", "2", "1706670245", "1.0", "-0.0", "1e21", "0.1", "x''", "x'68c3a9'", "'a' || char(0)"]
+    literals += ["'2024-01-31'", "'2024-01-31 03:04:05.120-01:30'", "'12345678901234567890.5'", "'true'"]
+    with one_node() as node:
+        run(node, "CREATE TABLE t(" + ",".join(f"c{i} {kind}" for i, kind in enumerate([*TYPES, "JSON", "DATE"])) + ")")
+        node.execute(*(f"INSERT INTO t VALUES({','.join([one] * (len(TYPES) + 2))})" for one in literals))
+        for first in range(1, len(literals) + 1):  # the first row decides the type of a column without one
+            query = f"SELECT *, +c4 AS e FROM t WHERE rowid >= {first}"
+            for flag, parameter in (("off", ""), ("on", "&blob_array")):
+                url = f"http://{node.http_addr}/db/query?associative{parameter}&q={urllib.parse.quote(query)}"
+                with urllib.request.urlopen(url) as response:
+                    wanted = json.load(response, parse_float=str)["results"][0]["rows"]
+                out = run(node, f".blobarray {flag}", ".mode json", query)[0]
+                assert json.loads(out, parse_float=str) == wanted, (query, out, wanted)
+
+
 def test_null_is_told_from_empty_text_where_the_file_does():
     filler = 'x,"x"\n' * 20_000  # more than the beginning that decides the layout
     with one_node() as node:
@@ -277,7 +365,8 @@ def test_csv_modes_report_what_they_change():
         out, notes = run(node, ".mode csv", "SELECT at FROM t")
         assert out == "at\n1970-01-01T00:00:17Z\n" and "use the mode csv-exact" in notes, (out, notes)
         assert run(node, ".mode csv-exact", "SELECT at FROM t") == ("at\n17\n", "")
-        assert "column 't' contains U+FFFD" in run(node, ".mode csv-exact", "SELECT t FROM t")[1]
+        for mode in ("csv-exact", "insert"):
+            assert "column 't' contains U+FFFD" in run(node, f".mode {mode}", "SELECT t FROM t")[1]
 
 
 def test_a_file_without_statements_is_not_restored():

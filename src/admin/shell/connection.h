@@ -75,6 +75,7 @@ class Connection {
   void roll_back();  // if the server cannot be reached, its timeout does it
   void reset();      // starts a new session; no transaction may be open
 
+  [[nodiscard]] bool has_sessions() const { return has_sessions_; }
   void assume_no_sessions() { has_sessions_ = false; }
   // Makes the settings of this connection those of the cluster.
   Result<> share_settings();

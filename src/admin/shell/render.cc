@@ -418,7 +418,7 @@ std::string render(const Rows& rows, const RenderOptions& options) {
 }
 
 std::string csv_export_note(const Rows& rows, Mode mode) {
-  if (mode != Mode::Csv && mode != Mode::CsvExact) return {};
+  if (mode != Mode::Csv && mode != Mode::CsvExact && mode != Mode::Insert) return {};
   // The API converts the values of these types (docs/reference/http.md#values).
   constexpr std::array<std::string_view, 5> kConverted{"date", "datetime", "timestamp", "boolean", "blob"};
   for (std::size_t i = 0; i < rows.columns.size(); ++i) {

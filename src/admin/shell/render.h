@@ -33,7 +33,7 @@ struct RenderOptions {
 
 std::string render(const Rows& rows, const RenderOptions& options);
 
-// A note if the output of a CSV mode may not import back as these values; otherwise empty.
+// A note if the output of a CSV mode or of insert may not import back as these values; otherwise empty.
 std::string csv_export_note(const Rows& rows, Mode mode);
 
 // Columns that the text takes on a terminal: combining characters 0, East Asian wide ones and emoji 2.

@@ -7,6 +7,7 @@
 #include "base/go_text.h"
 #include "shell/effect.h"
 #include "shell/files.h"
+#include "shell/shown_values.h"
 #include "shell/statement.h"
 
 namespace rq::shell {
@@ -271,7 +272,7 @@ std::string Session::place_text(const Place& place, std::string_view text) const
 
 std::string Session::sql_parameters() const {
   std::string parameters;
-  if (needs_exact_values(settings_.render.mode))
+  if (needs_exact_values(settings_.render.mode) || connection_.has_sessions())  // rqlite v10 has neither
     parameters += "&blob_array=&exact=";
   else if (settings_.blob_array && !settings_.force_writes)
     parameters += "&blob_array=";
@@ -323,8 +324,13 @@ void Session::fixed_query(const std::string& sql) {
 void Session::show_result(const Json& result, bool typed) {
   if (auto rows = rows_of(result)) {
     if (!typed) std::erase_if(rows->values, is_own_table);
-    if (const std::string loss = csv_export_note(*rows, settings_.render.mode); !loss.empty())
-      std::fprintf(stderr, "note: %s\n", loss.c_str());  // never on stdout, which has the CSV
+    const ValueForms forms{.blob_array = settings_.blob_array && !settings_.force_writes,
+                           .assumes_seconds = settings_.style != Style::Interactive};  // scripts rely on it
+    const std::string assumed =
+        needs_exact_values(settings_.render.mode) ? "" : convert_exact_values(*rows, result, forms);
+    const std::string loss = csv_export_note(*rows, settings_.render.mode);
+    if (!loss.empty() || !assumed.empty())  // never on stdout, which has the rows
+      std::fprintf(stderr, "note: %s\n", (loss.empty() ? assumed : loss).c_str());
     std::string text = render(*rows, settings_.render);
     if (settings_.timer) text += "Run Time: " + six_digits(result["time"]) + " seconds\n";
     return put(text);

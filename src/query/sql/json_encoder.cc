@@ -8,26 +8,12 @@
 #include "base/letters.h"
 #include "command/render.h"
 #include "sql/dates.h"
+#include "sql/declared_types.h"
 #include "sql/encoder.h"
 #include "sql/json_values.h"
 
 namespace rq::sql {
 namespace {
-
-// How a column's values are shown; follows from its declared type.
-enum class Show : std::uint8_t { Plain, Date, Boolean };
-
-bool is_text_like(std::string_view type) {
-  if (type.empty() || type == "text" || type == "json") return true;
-  static constexpr std::array<std::string_view, 6> kPrefixes = {"varchar",          "varying character", "nchar",
-                                                                "native character", "nvarchar",          "clob"};
-  return std::ranges::any_of(kPrefixes, [&](std::string_view prefix) { return type.starts_with(prefix); });
-}
-
-Show show_of(std::string_view type) {
-  if (type == "date" || type == "datetime" || type == "timestamp") return Show::Date;
-  return type == "boolean" ? Show::Boolean : Show::Plain;
-}
 
 bool is_associative(std::uint32_t render) { return (render & command::kAssociative) != 0; }
 
@@ -143,6 +129,14 @@ class JsonRows final : public RowEncoder {
       append_json_string(out, column.type);
     }
     out += ']';
+    // The result of a write can be stored with an idempotency key, and must then be the same in every release.
+    constexpr std::uint32_t kBoth = command::kExact | command::kBlobArray;
+    if ((render_ & kBoth) == kBoth && sqlite3_stmt_readonly(statement_) != 0) {
+      std::string indexes;
+      for (const Column& column : columns_)
+        if (column.declared.empty() && column.type == "blob") append_integer(indexes += ',', column.index);
+      if (!indexes.empty()) out += ",\"undeclared_blobs\":[" + indexes.substr(1) + "]";
+    }
     return names;
   }
 
