@@ -168,6 +168,30 @@ def test_rows_are_found_and_changed(console):
     assert node.rows("SELECT count(*) FROM foo") == [[4]]
 
 
+def test_declared_types_do_not_change_what_is_shown(console):
+    node, browser = console.node, console.browser
+    columns = [
+        ("DATE", "631152000000", "integer", "631152000000"),
+        ("TIMESTAMP", "-3600000", "integer", "-3600000"),
+        ("DATETIME", "'+10000-01-01'", "text", "+10000-01-01"),
+        ("BOOLEAN", "-1", "integer", "-1"),
+        ("REAL", "-9e999", "real", "-Inf"),
+        ("TEXT", "x'00ff'", "blob", "00ff"),
+        ("TEXT", "'a' || char(0) || 'b'", "text", "a\u2400b"),
+        ("TEXT", "CAST(x'61fc' AS TEXT)", "text", "a\ufffd"),
+    ]
+    node.execute(
+        "CREATE TABLE stored(%s)" % ",".join("c%d %s" % (i, column[0]) for i, column in enumerate(columns)),
+        "INSERT INTO stored VALUES(%s)" % ",".join(column[1] for column in columns),
+    )
+    run_sql(browser, node, "SELECT * FROM stored", 1)
+    wait_cells(browser, [list(column[2:]) for column in columns])
+    browser.open(node, "#/data/stored")
+    browser.wait(".toolbar [role=status]", "1 to 1 of 1")
+    wait_cells(browser, [list(column[2:]) for column in columns])
+    assert not browser.complaints()
+
+
 def test_the_schema_shows_all_and_drops_by_name(console):
     node, browser = console.node, console.browser
     node.execute(

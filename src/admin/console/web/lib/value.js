@@ -39,7 +39,8 @@ export function fillCell(cell, value) {
     cell.append(el("span", { class: "size", text: inBytes(value.size) }));
   } else {
     const text = plain(value);
-    cell.textContent = (text.length > kCellChars ? `${text.slice(0, kCellChars)}…` : text).replace(/\r?\n|\r/g, "↵");
+    const shown = text.length > kCellChars ? `${text.slice(0, kCellChars)}…` : text;
+    cell.textContent = shown.replace(/\r?\n|\r/g, "↵").replaceAll("\0", "␀");
   }
 }
 
@@ -48,7 +49,12 @@ export function showValue(title, value) {
   const type = typeOf(value);
   const text = value instanceof Bytes ? lines(value.hex(65_536)) : plain(value);
   const json = type === "text" ? prettyJson(text) : null;
-  const shown = el("pre", { class: `whole is-${type}`, tabIndex: 0, dir: "auto", text: json ?? text });
+  const shown = el("pre", {
+    class: `whole is-${type}`,
+    tabIndex: 0,
+    dir: "auto",
+    text: json ?? text.replaceAll("\0", "␀"),
+  });
   const size =
     value instanceof Bytes
       ? `${inBytes(value.size)}${value.size > 65_536 ? ", the first 65,536 bytes are shown" : ""}`
