@@ -307,6 +307,11 @@ class BaseCursor:
         session = connection._session
         may_set = bool(re.search("(?i)foreign_keys", script)) and not connection.in_transaction
         had_foreign_keys = may_set and (yield from session.enforces_foreign_keys())
+        keys = session.foreign_keys
+        if had_foreign_keys and keys.is_guarded:
+            values = (examine(sql).foreign_keys for sql in split(script))
+            if not next(values) and next(filter(None, values), "") == "ON":  # it expects them to be off until then
+                yield from session.run("PRAGMA foreign_keys=OFF")
         is_deliberate = False  # PRAGMAs alone are the application's settings, unless they fail
         try:
             verbs = set()
@@ -319,7 +324,7 @@ class BaseCursor:
                     yield from connection._execute(statement, elements)
             is_deliberate = verbs <= {"PRAGMA", ""}
         finally:
-            session.had_foreign_keys |= had_foreign_keys and not is_deliberate
+            keys.will_restore |= had_foreign_keys and keys.value == "OFF" and not is_deliberate
 
     def _fetch(self, count: int | None) -> list[Any]:
         self._check_open()

@@ -18,6 +18,7 @@ from collections.abc import Callable, Sequence
 from . import _release5
 from ._cluster import Cluster, Patience, Stale, Unavailable, until_responded, within
 from ._errors import Error, NotSupportedError, OperationalError, OutcomeUnknown, TransactionAborted, error_named
+from ._foreign_keys import ForeignKeys, check_for_actions, explained
 from ._http import Interrupted, Lost, Steps
 from ._insert_id import WantedRowid
 from ._reply import Reply
@@ -48,8 +49,7 @@ class Session:
         self._target = f"{settings.prefix}/db/session?exact&raft_index&timeout=24h"
         self._foreign_keys_are_set = False
         self.foreign_keys_were_off = False  # until a READ COMMITTED transaction began
-        self.had_foreign_keys = False  # before a script that may have turned them off
-        self._owes_foreign_keys = False  # the connection has returned to a pool since
+        self.foreign_keys = ForeignKeys(settings.foreign_keys_after_script)
         self._token = ""
         self._token_issued = 0.0
         self._term = 0  # of the latest response
@@ -82,14 +82,22 @@ class Session:
         may_want_rowid = self._transaction and self._transaction.wanted_rowid
         if may_want_rowid and statement.verb != "ROLLBACK" and not statement.is_plain_query:
             yield from self._fetch_wanted_rowid_before(statement)
+        sets_keys = bool(statement.foreign_keys) and not self.in_transaction
+        may_guard = sets_keys and statement.foreign_keys == "OFF" and self.foreign_keys.pool is not None
+        keys_were_on = may_guard and (yield from self.enforces_foreign_keys())
         self._unfinished, self._was_autocommit = statement, not (self._transaction or self._aborted)
         self._commit_was_interrupted = False
         self.has_only_queried &= statement.is_plain_query
         try:
+            if (statement.changes_rows or statement.verb == "DROP") and self.foreign_keys.is_guarded:
+                program = yield from self._execute(examine("EXPLAIN"), [explained(elements[0])])
+                check_for_actions(program.rows() if program else ())
             reply = yield from self._execute(statement, elements)
         except Error as error:
             self._finish(statement, elements, error)
             raise
+        if sets_keys:
+            self.foreign_keys.observe(statement.foreign_keys, keys_were_on)
         self._finish(statement, elements, reply)
         return reply
 
@@ -138,9 +146,9 @@ class Session:
             self._cluster.follow_leader()
         if self._unsettled and not (statement.only_reads and self.settings.level not in ("linearizable", "strong")):
             yield from self._settle(self._unsettled, patience)
-        if self._transaction is None and self._owes_foreign_keys:
+        if self._transaction is None and self.foreign_keys.must_restore:
             yield from self._renew_token(patience, b'["PRAGMA foreign_keys=1"]')
-            self.had_foreign_keys = self._owes_foreign_keys = False
+            self.foreign_keys.must_restore = False
         if self._transaction is None and statement.is_read_committed:
             yield from self._enable_foreign_keys(patience)
             self._begin(None).begin_read_committed(elements[0])
@@ -151,7 +159,7 @@ class Session:
             elements = _release5.without_locking_clauses(statement, elements)
         if self._transaction:
             return (yield from self._execute_in(self._transaction, statement, elements, patience))
-        if statement.subject == "FOREIGN_KEYS" and not statement.inspects:
+        if statement.foreign_keys:
             self._foreign_keys_are_set, self.foreign_keys_were_off = True, False
         return (yield from self._autocommit(statement, _body_of(elements), len(elements) > 1, patience))
 
@@ -325,8 +333,7 @@ class Session:
         return bool(next(reply.rows(), (self.settings.foreign_keys,))[0])
 
     def return_to_pool(self) -> None:
-        """The next user must not inherit the PRAGMA foreign_keys=OFF of a dump or of a failed migration."""
-        self._owes_foreign_keys = self.had_foreign_keys
+        self.foreign_keys.return_to_pool()
 
     # ---- READ COMMITTED, until it takes the write lock
 

@@ -46,6 +46,7 @@ class Statement:
     is_read_committed: bool  # BEGIN READ COMMITTED
     is_bare_begin: bool  # without a mode
     inspects: bool  # a PRAGMA that sets nothing
+    foreign_keys: str  # "ON" or "OFF" if it is a PRAGMA that sets them
     locking_clauses: tuple[tuple[int, int], ...]  # where FOR UPDATE or FOR SHARE begins and ends; the last one first
     nowait: bool
     locks: bool
@@ -123,6 +124,7 @@ def _examine(sql: str) -> Statement:
         is_read_committed=mode == "READ COMMITTED",
         is_bare_begin=mode in ("", "TRANSACTION"),
         inspects=inspects,
+        foreign_keys=_foreign_keys_set_by(tokens) if verb == "PRAGMA" else "",
         locking_clauses=locking_clauses,
         nowait=nowait,
         locks=bool(locking_clauses),
@@ -150,6 +152,13 @@ def _locking_clauses(sql: str) -> tuple[tuple[tuple[int, int], ...], bool]:
 
 
 _examine_cached = functools.lru_cache(maxsize=512)(_examine)
+
+
+def _foreign_keys_set_by(tokens: list[str]) -> str:
+    words = [_unquoted(token) for token in tokens[3 if tokens[2:3] == ["."] else 1 :]]
+    if len(words) < 3 or words[0] != "FOREIGN_KEYS":
+        return ""
+    return "ON" if words[2] in ("ON", "TRUE", "YES", "1") else "OFF"
 
 
 def _tokens(sql: str) -> list[str]:

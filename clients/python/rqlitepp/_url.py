@@ -18,7 +18,8 @@ _LEVELS = ("linearizable", "strong", "weak", "none", "auto")
 _SWITCHES = {"on": True, "true": True, "1": True, "yes": True, "off": False, "false": False, "0": False, "no": False}
 _MODES = ("deferred", "immediate", "exclusive", "concurrent", "read_committed")
 _OPTIONS = (
-    "failover_timeout statement_timeout level replay transaction_mode foreign_keys defer_rowid_error ca cert key"
+    "failover_timeout statement_timeout level replay transaction_mode foreign_keys foreign_keys_after_script "
+    "defer_rowid_error ca cert key"
 ).split()
 _MALFORMED = (
     "the URL must look like rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001/DATABASE, or begin with rqlites:// "
@@ -47,6 +48,7 @@ class Settings:
     replay: bool
     transaction_mode: str  # as it follows BEGIN; empty: the URL has none
     foreign_keys: bool | None  # None: as the database has it
+    foreign_keys_after_script: str
     defer_rowid_error: bool
 
     @property
@@ -94,6 +96,9 @@ def _settings(match: re.Match[str], overrides: Mapping[str, object]) -> Settings
     mode = options.get("transaction_mode")
     if mode is not None and mode.lower().replace(" ", "_") not in _MODES:
         raise InterfaceError(f"transaction_mode must be one of {', '.join(_MODES)}")
+    after_script = options.get("foreign_keys_after_script", "guard").lower()
+    if after_script not in ("guard", "keep", "restore"):
+        raise InterfaceError("foreign_keys_after_script must be one of guard, keep, restore")
     files = [options.get(name) for name in ("ca", "cert", "key")]
     uses_tls = scheme.lower() == "rqlites"
     if any(files) and not uses_tls:
@@ -114,6 +119,7 @@ def _settings(match: re.Match[str], overrides: Mapping[str, object]) -> Settings
         replay=_switch("replay", options.get("replay", "on")),
         transaction_mode=(mode or "").upper().replace("_", " "),
         foreign_keys=_switch("foreign_keys", options["foreign_keys"]) if "foreign_keys" in options else None,
+        foreign_keys_after_script=after_script,
         defer_rowid_error=_switch("defer_rowid_error", options.get("defer_rowid_error", "off")),
     )
 
