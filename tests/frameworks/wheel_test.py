@@ -1,13 +1,19 @@
-"""The installed wheel is complete, and its imports exist."""
+"""The installed wheel is complete, and the names that it imports or overrides exist."""
 
 import ast
 import importlib.metadata
+import inspect
+import re
 from pathlib import Path
 
 import rqlitepp
+import sqlalchemy
 from application import TOP, run_tests
 
 INSTALLED = Path(rqlitepp.__file__).parent
+FRAMEWORKS = ("django", "sqlalchemy", "alembic")
+# SQLAlchemy derives these names from those of elements and operators.
+VISITOR = re.compile(r"visit_(\w+?)(_binary|_unary_operator|_expression_clauselist)?")
 
 
 def files(folder):
@@ -49,6 +55,34 @@ def test_every_import_exists():
 def test_a_misspelled_import_is_found():
     for statement in ("import djagno", "from django.db.modles import F", "from django.db import modles"):
         assert missing_imports(f"def rarely_called():\n    {statement}", "rqlitepp.django"), statement
+
+
+def uncalled_methods(module, used, visited):
+    """Methods of a framework's subclasses that override nothing, and that neither side calls by their name."""
+    for kind in vars(module).values():
+        if issubclass(type(kind), type) and kind.__module__ == module.__name__:
+            bases = [base for base in kind.__mro__ if base.__module__.split(".")[0] in FRAMEWORKS]
+            for name, value in vars(kind).items() if bases else ():
+                is_method = inspect.isfunction(value) or isinstance(value, classmethod | staticmethod | property)
+                is_visitor = (found := VISITOR.fullmatch(name)) and found[1] in visited
+                if is_method and name not in used and not is_visitor and not any(name in vars(one) for one in bases):
+                    yield f"{kind.__name__}.{name}"
+
+
+def test_every_override_overrides_something():
+    """mypy takes a misspelled one for a new method."""
+    importlib.import_module("rqlitepp.django.base")
+    paths = [path for path in INSTALLED.rglob("*.py") if path.name != "__init__.py"]
+    nodes = [node for path in paths for node in ast.walk(ast.parse(path.read_text()))]
+    used = {node.attr for node in nodes if isinstance(node, ast.Attribute)}
+    names = (".".join(path.relative_to(INSTALLED.parent).with_suffix("").parts) for path in paths)
+    modules = list(map(importlib.import_module, names))
+    visited, kinds = set(vars(sqlalchemy.sql.operators)), [sqlalchemy.sql.visitors.Visitable]
+    for kind in kinds:
+        kinds += kind.__subclasses__()
+        visited.add(vars(kind).get("__visit_name__"))
+    found = {name for module in modules for name in uncalled_methods(module, used, visited)}
+    assert not found, found
 
 
 if __name__ == "__main__":

@@ -71,6 +71,7 @@ def _for_sqlite(sql: str) -> str:
 class DatabaseFeatures(features.DatabaseFeatures):
     """Django derives some of these from the SQLite library of this process."""
 
+    connection: "DatabaseWrapper"
     can_alter_table_drop_column = True
     can_return_columns_from_insert = True
     can_clone_databases = False
@@ -108,6 +109,8 @@ class PostgreSQLFeatures(DatabaseFeatures):
 
 
 class DatabaseValidation(BaseDatabaseValidation):
+    connection: "DatabaseWrapper"
+
     def check(self, **options: Any) -> list[checks.CheckMessage]:
         if _mode_of(self.connection.settings_dict) != _read_committed.MODE:
             return []

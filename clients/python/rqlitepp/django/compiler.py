@@ -1,16 +1,19 @@
 """Compiles the expressions for which Django's SQLite backend would call a Python function, other than dates."""
 
 import copy
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from django.core.exceptions import FieldError
 from django.db.models import Aggregate, Func, TextField, Value, Window, functions, lookups
 from django.db.models.expressions import CombinedExpression, DurationExpression
-from django.db.models.sql import compiler
+from django.db.models.sql import Query, compiler
 
 from .operations import microseconds
 from .patterns import unicode_searches
 from .templates import Sql, fill
+
+if TYPE_CHECKING:
+    from .base import DatabaseWrapper
 
 _REPEAT = "CASE WHEN {count} IS NOT NULL THEN replace(hex(zeroblob({count})), '00', {text}) END"
 _PADDING = _REPEAT.replace("{count}", "{b}").replace("{text}", "{c}")
@@ -36,6 +39,9 @@ _SECONDS_BEFORE_1970 = 62135596800  # from the year 1, so that integer division 
 
 
 class SQLCompiler(compiler.SQLCompiler):
+    connection: "DatabaseWrapper"
+    query: Query
+
     def as_sql(self, *arguments: Any, **options: Any) -> Sql:
         sql, parameters = super().as_sql(*arguments, **options)
         if self.query.select_for_update and not self.connection.features.has_select_for_update:

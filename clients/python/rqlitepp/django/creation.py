@@ -1,14 +1,19 @@
 """`manage.py test` runs in a database of its own in the same cluster."""
 
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from django.db.backends.base.creation import BaseDatabaseCreation
 
 import rqlitepp
 
+if TYPE_CHECKING:
+    from .base import DatabaseWrapper
+
 
 class DatabaseCreation(BaseDatabaseCreation):
+    connection: "DatabaseWrapper"
+
     def _get_test_db_name(self) -> str:
         settings = self.connection.settings_dict
         return str(settings["TEST"]["NAME"] or f"test-{settings['NAME'] or 'main'}")

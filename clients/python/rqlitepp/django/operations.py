@@ -1,7 +1,7 @@
 """Dates and times in plain SQL. Django's SQLite backend uses Python functions, which a server cannot call."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from django.conf import settings
 from django.db import NotSupportedError, OperationalError
@@ -10,6 +10,9 @@ from django.db.backends.utils import split_tzname_delta
 
 from .._time_zones import offset_template
 from .templates import Sql, fill
+
+if TYPE_CHECKING:
+    from .base import DatabaseWrapper
 
 # In these, {local} is the value followed by the modifiers that convert it to the wanted time zone.
 _FIELDS = {
@@ -46,6 +49,7 @@ def microseconds(value: Sql) -> Sql:
 
 
 class DatabaseOperations(operations.DatabaseOperations):
+    connection: "DatabaseWrapper"
     compiler_module = "rqlitepp.django.compiler"
 
     def date_extract_sql(self, lookup_type: str, sql: str, params: Sequence[Any]) -> Sql:

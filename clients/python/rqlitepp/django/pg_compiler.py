@@ -14,6 +14,7 @@ from django.db import models
 from django.db.models import expressions, functions, lookups
 from django.db.models.fields.json import KeyTransform
 from django.db.models.fields.tuple_lookups import TupleIn
+from django.db.models.sql import UpdateQuery
 from django.db.models.sql import compiler as django_compiler
 
 from . import compiler, pg_aggregates, pg_arrays, pg_casts, pg_functions, pg_json, pg_lookups
@@ -167,6 +168,8 @@ class SQLInsertCompiler(django_compiler.SQLInsertCompiler, SQLCompiler):
 
 
 class SQLUpdateCompiler(django_compiler.SQLUpdateCompiler, SQLCompiler):
+    query: UpdateQuery
+
     def as_sql(self) -> Any:  # type: ignore[override]  # like Django's
         values = self.query.values
         self.query.values = [(_CheckedField(field), model, value) for field, model, value in values]

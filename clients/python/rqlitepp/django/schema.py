@@ -1,4 +1,7 @@
-"""The schema editor. It alters a table in place where Django's SQLite backend would copy it (docs/develop/schema-changes.md)."""
+"""The schema editor. It alters a table in place where Django's SQLite backend would copy it.
+
+See docs/develop/schema-changes.md.
+"""
 
 import contextlib
 import inspect
@@ -6,7 +9,7 @@ import re
 import traceback
 from collections.abc import Iterator
 from types import TracebackType
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self
 
 from django.db import NotSupportedError
 from django.db.backends import ddl_references
@@ -24,6 +27,9 @@ from .._statement import Statement
 from . import changes
 from .rebuild import Change, ModelRebuild, declared_names
 
+if TYPE_CHECKING:
+    from .base import DatabaseWrapper
+
 # Writes that cannot violate a foreign key. Any other spelling only costs a check.
 _HARMLESS = re.compile(
     r"""\s*(CREATE\s | ANALYZE\b | (INSERT\ INTO|DELETE\ FROM)\ "django_migrations"\s
@@ -35,6 +41,7 @@ _HARMLESS = re.compile(
 
 
 class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
+    connection: "DatabaseWrapper"
     _needs_foreign_key_check = False
     _change = Change()
     _captured: list[Any] | None = None  # while it is a list, statements go there instead of being executed
