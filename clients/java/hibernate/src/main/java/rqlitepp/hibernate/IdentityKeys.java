@@ -19,6 +19,7 @@ import org.hibernate.id.IdentityGenerator;
 import org.hibernate.mapping.BasicValue;
 import org.hibernate.mapping.PersistentClass;
 import org.hibernate.mapping.RootClass;
+import org.hibernate.mapping.Table;
 import org.hibernate.mapping.UnionSubclass;
 
 /**
@@ -44,11 +45,18 @@ public final class IdentityKeys implements AdditionalMappingContributor {
         }
     }
 
+    /** The auxiliary table of {@code @Temporal} and {@code @Audited} needs the ID before the insert. */
     private static void useIdentity(PersistentClass entity) {
-        if (entity instanceof RootClass && entity.getIdentifier() instanceof BasicValue key && hasDefaultKey(entity)) {
+        if (entity instanceof RootClass && entity.getIdentifier() instanceof BasicValue key && hasDefaultKey(entity)
+                && hasRowid(entity.getTable()) && entity.getAuxiliaryTable() == null) {
             key.setCustomIdGeneratorCreator(context -> new IdentityGenerator());
             key.setColumnToIdentity();
         }
+    }
+
+    /** SQLite generates keys only in such a table. */
+    static boolean hasRowid(Table table) {
+        return !String.valueOf(table.getOptions()).matches("(?is).*without\\s+rowid.*");
     }
 
     /** The tables of InheritanceType.TABLE_PER_CLASS share their IDs, so they cannot have identity columns. */

@@ -4,12 +4,12 @@ import jakarta.persistence.Timeout;
 import java.sql.Types;
 import org.hibernate.LockMode;
 import org.hibernate.LockOptions;
-import org.hibernate.Locking;
 import org.hibernate.Timeouts;
 import org.hibernate.community.dialect.SQLiteDialect;
-import org.hibernate.community.dialect.SQLiteSqlAstTranslator;
+import org.hibernate.community.dialect.identity.SQLiteIdentityColumnSupport;
 import org.hibernate.dialect.DatabaseVersion;
 import org.hibernate.dialect.RowLockStrategy;
+import org.hibernate.dialect.identity.IdentityColumnSupport;
 import org.hibernate.dialect.lock.PessimisticLockStyle;
 import org.hibernate.dialect.lock.internal.LockingSupportSimple;
 import org.hibernate.dialect.lock.spi.ConnectionLockTimeoutStrategy;
@@ -34,12 +34,29 @@ import org.hibernate.tool.schema.spi.Exporter;
 
 /**
  * SQLite's dialect with what transaction_mode=read_committed needs: a pessimistic lock becomes FOR UPDATE, and an
- * identity column never reuses an ID. It also enables {@link IdentityKeys}.
+ * identity column never reuses an ID. It also enables {@link IdentityKeys} and {@link RqliteTranslator}.
  */
 public class RqliteDialect extends SQLiteDialect {
     /** The clause covers any join, and has no timeout of its own. */
     private static final LockingSupport LOCKING = new LockingSupportSimple(PessimisticLockStyle.CLAUSE,
             LockTimeoutType.NONE, OuterJoinLockingType.FULL, ConnectionLockTimeoutStrategy.NONE);
+
+    private static final IdentityColumnSupport IDENTITY = new SQLiteIdentityColumnSupport() {
+        /** Hibernate omits the type if the statement so far, converted to lower case, already contains this text. */
+        @Override
+        public String getIdentityColumnString(int type) {
+            return "INTEGER";
+        }
+
+        /** For HQL's insert into an entity with several tables. */
+        @Override
+        public String appendIdentitySelectToInsert(String column, String insert) {
+            return insert + " returning " + column;
+        }
+    };
+
+    /** Whether the driver has compatibility=postgresql, as {@link StartupChecks} has found it. */
+    volatile boolean storesText;
 
     /** As {@link StartupChecks} has found it. Without row locks, the server would refuse NOWAIT. */
     volatile boolean hasRowLocks;
@@ -48,7 +65,8 @@ public class RqliteDialect extends SQLiteDialect {
         @Override
         protected String primaryKeyString(PrimaryKey key) {
             String constraint = super.primaryKeyString(key);
-            boolean isIdentity = key.getColumnSpan() == 1 && key.getColumn(0).isIdentity();
+            boolean isIdentity = key.getColumnSpan() == 1 && key.getColumn(0).isIdentity()
+                    && IdentityKeys.hasRowid(key.getTable());
             return isIdentity ? constraint.substring(0, constraint.length() - 1) + " autoincrement)" : constraint;
         }
     };
@@ -102,6 +120,7 @@ public class RqliteDialect extends SQLiteDialect {
     }
 
     @Override
+    @SuppressWarnings("removal") // the method that it overrides has this parameter
     public LockingClauseStrategy getLockingClauseStrategy(QuerySpec query, LockOptions options) {
         if (options == null || !options.getLockMode().isPessimistic()) {
             return NonLockingClauseStrategy.NON_CLAUSE_STRATEGY;
@@ -117,14 +136,20 @@ public class RqliteDialect extends SQLiteDialect {
             @Override
             protected <T extends JdbcOperation> SqlAstTranslator<T> buildTranslator(
                     SessionFactoryImplementor factory, Statement statement) {
-                return new SQLiteSqlAstTranslator<>(factory, statement) {
-                    @Override
-                    protected LockStrategy determineLockingStrategy(QuerySpec query, Locking.FollowOn followOn) {
-                        return LockStrategy.CLAUSE; // also with DISTINCT or GROUP BY
-                    }
-                };
+                return new RqliteTranslator<>(factory, statement, new Times(storesText));
             }
         };
+    }
+
+    /** For {@code @CurrentTimestamp}. The driver gives the keyword milliseconds if it has the option. */
+    @Override
+    public String currentTimestamp() {
+        return storesText ? "current_timestamp" : super.currentTimestamp();
+    }
+
+    @Override
+    public IdentityColumnSupport getIdentityColumnSupport() {
+        return IDENTITY;
     }
 
     /** It saves a request. last_insert_rowid() would also return a wrong ID if the key is not an INTEGER. */

@@ -19,8 +19,8 @@ import org.hibernate.integrator.spi.Integrator;
 import org.hibernate.mapping.Column;
 
 /**
- * In READ COMMITTED, refuses a dialect that drops FOR UPDATE, and warns about tables that reuse IDs. Hibernate loads
- * this class as a service, whichever dialect it has chosen.
+ * In READ COMMITTED, refuses a dialect that drops FOR UPDATE, and warns about tables that reuse IDs. It also tells our
+ * dialect the settings of the connection. Hibernate loads this class as a service, whichever dialect it has chosen.
  */
 public final class StartupChecks implements Integrator {
     private static final Logger LOG = Logger.getLogger("rqlitepp");
@@ -46,6 +46,9 @@ public final class StartupChecks implements Integrator {
 
     private static void check(Connection connection, Metadata metadata, Dialect dialect) throws SQLException {
         DatabaseMetaData driver = connection.getMetaData();
+        if (dialect instanceof RqliteDialect ours) {
+            ours.storesText = String.valueOf(driver.getURL()).contains("compatibility=postgresql");
+        }
         if (!driver.getDriverName().startsWith("rqlite++")
                 || driver.getDefaultTransactionIsolation() != Connection.TRANSACTION_READ_COMMITTED) {
             return;
