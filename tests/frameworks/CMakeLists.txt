@@ -1,7 +1,7 @@
 # The drivers' adapters with real frameworks. Each NAME_test.py is the test frameworks_NAME, and runs in the virtual
 # environment of install.py. Only the installation has a network.
 set(installed ${CMAKE_SOURCE_DIR}/build/frameworks)
-foreach(language python node)
+foreach(language python node go java)
   add_test(NAME frameworks_install_${language}
            COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/install.py ${language})
   set_tests_properties(frameworks_install_${language} PROPERTIES LABELS driver TIMEOUT 900 COST 900
@@ -16,3 +16,5 @@ foreach(script ${scripts})
                        ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONPYCACHEPREFIX=${installed}/bytecode")
 endforeach()
 set_property(TEST frameworks_node APPEND PROPERTY FIXTURES_REQUIRED frameworks_node)
+set_property(TEST frameworks_gorm APPEND PROPERTY FIXTURES_REQUIRED frameworks_go)
+set_property(TEST frameworks_hibernate APPEND PROPERTY FIXTURES_REQUIRED frameworks_java)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Installs the pinned frameworks and a new package of the driver into build/frameworks: `install.py python|node`.
+"""Installs the pinned frameworks and a new package of the driver into build/frameworks: `install.py LANGUAGE`.
 
+The languages are python, node, go and java.
 ctest does this before the tests of this directory. To run one by hand, after each change of the driver:
 
     tests/frameworks/install.py python
@@ -17,6 +18,10 @@ HERE = Path(__file__).resolve().parent
 TOP = HERE.parents[1]
 INSTALLED = TOP / "build/frameworks"
 PYTHON = INSTALLED / "python"
+GORM = INSTALLED / "gorm"
+HIBERNATE = INSTALLED / "hibernate"
+MAVEN_GOAL = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
+JVM_OPTIONS = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]  # these suit short runs
 
 
 def run(*command, cwd=None):
@@ -70,8 +75,31 @@ def install_node():
     install_project("drizzle", "@libsql/client")
 
 
+def install_go():
+    """The tests of the GORM dialect, with the modules that its go.sum pins. With cgo, GORM would compile SQLite."""
+    GORM.mkdir(parents=True, exist_ok=True)
+    go = ["env", "CGO_ENABLED=0", "GOFLAGS=-buildvcs=false", "go"]
+    run(*go, "test", "-c", "-vet=off", "-o", GORM / "tests", cwd=TOP / "clients/go/rqlitegorm")
+
+
+def install_java():
+    """The Hibernate that the dialect's pom.xml names, our two jars and the test programs."""
+    dialect, jars = TOP / "clients/java/hibernate", HIBERNATE / "jars"
+    environment = ["env", "MAVEN_OPTS=" + " ".join(JVM_OPTIONS)]
+
+    def install_frameworks():
+        shutil.copy(dialect / "pom.xml", HIBERNATE)
+        run(*environment, "mvn", "--batch-mode", "--quiet", MAVEN_GOAL, f"-DoutputDirectory={jars}", cwd=HIBERNATE)
+
+    install_once(HIBERNATE, (dialect / "pom.xml").read_text(), install_frameworks)
+    run(TOP / "clients/java/build", jars / "rqlitepp-jdbc.jar")
+    run(*environment, dialect / "build", jars / "rqlitepp-hibernate.jar")
+    javac = ["javac", *(f"-J{option}" for option in JVM_OPTIONS), "-proc:none", "-cp", f"{jars}/*"]
+    run(*javac, "-d", HIBERNATE / "classes", *(HERE / "hibernate").glob("*.java"))
+
+
 if __name__ == "__main__":
-    installers = {"python": install_python, "node": install_node}
+    installers = {"python": install_python, "node": install_node, "go": install_go, "java": install_java}
     if len(sys.argv) != 2 or sys.argv[1] not in installers:
         sys.exit(__doc__)
     installers[sys.argv[1]]()
