@@ -98,7 +98,7 @@ PLANTED = {
     r"\.m?js": ("absent( );", {"biome": r"{name} format"}),
     r"(^tests/.*|_test)\.py": ("absent( )", {"ruff": r"--> {name}:", "ruff-format": r"\+ {name}"}),
     r"\.py": ("absent( )", {"ruff": r"--> {name}:", "ruff-format": r"\+ {name}", "mypy": r'{name}:.*"absent"'}),
-    r"(\.sh|\.bash|/build|^\.ci/run)": ("echo $planted", {"shellcheck": r"In {name} line"}),
+    r"(\.sh|\.bash|/build|^(\.ci|tools)/\w+|-install)": ("echo $planted", {"shellcheck": r"In {name} line"}),
 }
 MISSPELLED = """\
 import django.db.backends.sqlite4
