@@ -2011,6 +2011,8 @@ components:
         values: {type: array, items: {type: array, items: {}}}
         rows: {type: [array, "null"], items: {type: object}, description: Replaces `values` with `associative`.}
         more: {type: boolean, description: The rows were truncated to `max_rows`.}
+        undeclared_blobs:
+          {type: array, items: {type: integer}, description: "With `exact` and `blob_array`: see the HTTP reference."}
         error: {type: string}
         line: {type: integer, description: The line of a dump on which the failed statement begins.}
         time: {type: number, format: double, description: Seconds.}

@@ -129,9 +129,8 @@ class JsonRows final : public RowEncoder {
       append_json_string(out, column.type);
     }
     out += ']';
-    // The result of a write can be stored with an idempotency key, and must then be the same in every release.
     constexpr std::uint32_t kBoth = command::kExact | command::kBlobArray;
-    if ((render_ & kBoth) == kBoth && sqlite3_stmt_readonly(statement_) != 0) {
+    if ((render_ & kBoth) == kBoth) {
       std::string indexes;
       for (const Column& column : columns_)
         if (column.declared.empty() && column.type == "blob") append_integer(indexes += ',', column.index);
