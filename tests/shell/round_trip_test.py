@@ -272,12 +272,11 @@ def shown(node, query):
 
 
 def test_values_without_a_converted_form_are_shown_as_stored():
-    milliseconds = [631152000000, 157766400000, 86400000, -3600000, -631152000000, 253402300800000, 2**63 - 1]
+    milliseconds = [631152000000, 157766400000, 2**32, -(2**31) - 1, -631152000000, 253402300800000, 2**63 - 1]
     columns = [
         ("DATE", [*map(str, milliseconds)], [*map(str, milliseconds)]),
         ("TIMESTAMP", ["1714558830250", "-2208988800000"], ["2024-05-01T10:20:30.25Z", "1900-01-01T00:00:00Z"]),
         ("DATETIME", ["'2024-05-01 10:20:30+24:00'", "'infinity'"], ["2024-05-01 10:20:30+24:00", "infinity"]),
-        ("DATE", ["-90000000", "86400000"], ["-90000000", "86400000"]),
         ("REAL", ["9e999", "-9e999"], ["9e999", "-9e999"]),
         ("BOOLEAN", ["-1"], ["-1"]),
         ("VARCHAR(16)", ["x'00ff'"], ["x'00ff'"]),
@@ -293,11 +292,22 @@ def test_values_without_a_converted_form_are_shown_as_stored():
 
 def test_only_a_script_takes_small_integers_for_seconds():
     with one_node() as node:
-        run(node, "CREATE TABLE t(v DATE)", "INSERT INTO t VALUES(1706670245)")
+        run(node, "CREATE TABLE t(v DATE)", "INSERT INTO t VALUES(1706670245), (1706400000)")
+        assert "2024-01-28T00:00:00Z" in run(node, "SELECT v FROM t WHERE rowid = 2")[0]
         out, note = run(node, "SELECT v FROM t")
         assert "2024-01-31T03:04:05Z" in out and "column 'v' are shown as Unix seconds" in note, (out, note)
         with Terminal(node.http) as terminal:
             terminal.keys("SELECT v FROM t;\r", r"\| 1706670245 ")
+
+
+def test_a_blob_of_an_expression_is_text_but_a_stored_response_stays_as_in_release_6():
+    write = "INSERT INTO t VALUES(1) RETURNING CAST('abc' AS BLOB) AS v"
+    with one_node() as node:
+        run(node, "CREATE TABLE t(v)")
+        assert shown(node, write) == ["abc"]
+        for headers, has_field in (({}, True), ({"Idempotency-Key": "k"}, False)):
+            status, body = node.request("POST", "/db/session?exact&blob_array", [write], headers=headers)
+            assert (status, "undeclared_blobs" in body) == (200, has_field), body
 
 
 def test_other_values_are_shown_as_the_api_converts_them():

@@ -20,18 +20,8 @@ std::optional<std::int64_t> integer_of(const Json& value) {
   return value.is(Json::Kind::Number) ? to_number<std::int64_t>(value.text()) : std::nullopt;
 }
 
-// 32 bits of seconds are the years 1901 to 2106. As milliseconds they are only the weeks around the start of 1970, and
-// there a date, which is a midnight in some time zone, is a multiple of a quarter of an hour.
-bool suggests_seconds(const Rows& rows, std::size_t column) {
-  constexpr std::int64_t kQuarterHourMs = 900'000;
-  bool only_midnights = true;
-  for (const std::vector<Json>& row : rows.values) {
-    const std::int64_t integer = integer_of(row[column]).value_or(0);
-    if (integer < INT32_MIN || std::cmp_greater(integer, UINT32_MAX)) return false;
-    only_midnights = only_midnights && integer % kQuarterHourMs == 0;
-  }
-  return !only_midnights;
-}
+// As seconds, these are the years 1901 to 2106. As milliseconds, they are only the weeks around the start of 1970.
+bool fits_32_bits(std::int64_t integer) { return integer >= INT32_MIN && std::cmp_less_equal(integer, UINT32_MAX); }
 
 template <typename Stored>
 Json date_or(const Json& value, const Stored& stored) {
@@ -69,11 +59,12 @@ std::string convert_exact_values(Rows& rows, const Json& result, ValueForms form
     if (const auto at = to_number<std::size_t>(index.text()); at && *at < rows.types.size()) rows.types[*at] = "text";
   for (std::size_t i = 0; i < std::min(rows.types.size(), rows.columns.size()); ++i) {
     const sql::Show show = sql::show_of(rows.types[i]);
-    const bool has_seconds = show == sql::Show::Date && forms.assumes_seconds && suggests_seconds(rows, i);
     for (std::vector<Json>& row : rows.values) {
       Json& value = row[i];
-      if (has_seconds && note.empty() && integer_of(value).value_or(0) != 0)
-        note = "the integers in column '" + rows.columns[i] +
+      const std::int64_t time = show == sql::Show::Date ? integer_of(value).value_or(0) : 0;
+      const bool has_seconds = forms.assumes_seconds && time != 0 && fits_32_bits(time);
+      if (has_seconds && note.empty())
+        note = "small integers in column '" + rows.columns[i] +
                "' are shown as Unix seconds. If they are milliseconds, use the mode csv-exact to see them as stored";
       if (value.is(Json::Kind::Number))
         value = shown_number(value, show, has_seconds);
