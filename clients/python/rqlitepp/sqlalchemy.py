@@ -8,7 +8,7 @@ import importlib
 import warnings
 from collections.abc import Callable
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any, TypeAlias, TypeVar, cast
 
 from sqlalchemy import event, exc, pool
 from sqlalchemy.dialects.sqlite.base import SQLiteDialect, SQLiteExecutionContext
@@ -25,6 +25,9 @@ from ._sqlalchemy.ddl import RqliteDDLCompiler, TypeCompiler
 from ._streams import StreamTransport
 
 T = TypeVar("T")
+# SQLAlchemy declares the objects of any driver, but passes only ours. mypy still checks their attributes.
+_Connection: TypeAlias = rqlitepp.Connection | Any
+_Cursor: TypeAlias = rqlitepp.Cursor | Any
 
 with contextlib.suppress(ImportError):  # Alembic is optional, and the application may import it later
     importlib.import_module("rqlitepp._alembic")
@@ -42,7 +45,7 @@ class _ExecutionContext(SQLiteExecutionContext):
         """SQLAlchemy also asks for it if the key was given."""
         if not self.cursor._insert or not self.cursor._insert.lacks_insert_id:
             return super().get_lastrowid()
-        key = self.compiled.statement.table.autoincrement_column
+        key = cast(Any, self.compiled).statement.table.autoincrement_column
         if key is None or self.compiled_parameters[0].get(key.key) is not None:
             return None
         if self.dialect.is_async:
@@ -75,7 +78,7 @@ class _CompatibleContext(_ExecutionContext):
         """This is the first place that sees both the cached statement and the values of this execution."""
         compiled, parameters, _, extracted = arguments[4:8]
         compiled = compiled.specialize(parameters, extracted, options.get("param_dict"))
-        return super()._init_compiled(*arguments[:4], compiled, *arguments[5:], **options)
+        return super()._init_compiled(*(*arguments[:4], compiled, *arguments[5:]), **options)
 
 
 def _on_checkin(dbapi_connection: object, record: object) -> None:
@@ -169,13 +172,13 @@ class Dialect(SQLiteDialect):
     def _get_server_version_info(self, connection: Any) -> tuple[int, ...]:
         return tuple(map(int, connection.exec_driver_sql("SELECT sqlite_version()").scalar().split(".")))
 
-    def get_isolation_level_values(self, dbapi_connection: rqlitepp.Connection) -> list[str]:
+    def get_isolation_level_values(self, dbapi_connection: _Connection) -> list[Any]:
         return ["SERIALIZABLE", _read_committed.MODE, "AUTOCOMMIT"]
 
-    def get_isolation_level(self, dbapi_connection: rqlitepp.Connection) -> str:
+    def get_isolation_level(self, dbapi_connection: _Connection) -> Any:
         return _read_committed.MODE if dbapi_connection.isolation_level == _read_committed.MODE else "SERIALIZABLE"
 
-    def set_isolation_level(self, dbapi_connection: rqlitepp.Connection, level: str) -> None:
+    def set_isolation_level(self, dbapi_connection: _Connection, level: str | None) -> None:
         dbapi_connection.autocommit = level == "AUTOCOMMIT"
         if level == _read_committed.MODE:
             dbapi_connection.isolation_level = level
@@ -183,20 +186,20 @@ class Dialect(SQLiteDialect):
         elif level == "SERIALIZABLE" and dbapi_connection.isolation_level == _read_committed.MODE:
             dbapi_connection.isolation_level = self._serializable_mode
 
-    def reset_isolation_level(self, dbapi_connection: rqlitepp.Connection) -> None:
+    def reset_isolation_level(self, dbapi_connection: _Connection) -> None:
         self.set_isolation_level(dbapi_connection, self.default_isolation_level)  # AUTOCOMMIT alone keeps the mode
         super().reset_isolation_level(dbapi_connection)
 
-    def detect_autocommit_setting(self, dbapi_connection: rqlitepp.Connection) -> bool:
+    def detect_autocommit_setting(self, dbapi_connection: _Connection) -> bool:
         return dbapi_connection.autocommit is True
 
-    def do_execute(self, cursor: rqlitepp.Cursor, statement: str, parameters: Any, context: Any = None) -> None:
+    def do_execute(self, cursor: _Cursor, statement: str, parameters: Any, context: Any = None) -> None:
         """Queries begin no transaction in `sqlite3`, so libraries such as Celery send their own BEGIN after them."""
         if cursor.connection._session.has_only_queried and statement.lstrip()[:5].upper() == "BEGIN":
             cursor.connection.commit()
         cursor.execute(statement, parameters)
 
-    def do_ping(self, dbapi_connection: rqlitepp.Connection) -> bool:
+    def do_ping(self, dbapi_connection: _Connection) -> bool:
         dbapi_connection.ping()
         return True
 
