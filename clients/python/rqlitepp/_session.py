@@ -332,9 +332,6 @@ class Session:
         assert reply
         return bool(next(reply.rows(), (self.settings.foreign_keys,))[0])
 
-    def return_to_pool(self) -> None:
-        self.foreign_keys.return_to_pool()
-
     # ---- READ COMMITTED, until it takes the write lock
 
     def leave_read_committed(self) -> Steps[None]:

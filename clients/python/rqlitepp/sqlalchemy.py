@@ -17,7 +17,7 @@ from sqlalchemy.util import await_only
 
 import rqlitepp
 
-from . import _compatibility, _insert_id, _read_committed, _url
+from . import _compatibility, _foreign_keys, _insert_id, _read_committed, _url
 from ._http import Steps
 from ._session import Session
 from ._sqlalchemy import plain, values, writes
@@ -83,7 +83,7 @@ class _CompatibleContext(_ExecutionContext):
 
 def _on_checkin(dbapi_connection: object, record: object) -> None:
     if isinstance(dbapi_connection, rqlitepp.Connection):  # None after an invalidation
-        dbapi_connection._session.return_to_pool()
+        dbapi_connection._session.foreign_keys.return_to_pool()
 
 
 class Dialect(SQLiteDialect):
@@ -129,7 +129,10 @@ class Dialect(SQLiteDialect):
 
     @classmethod
     def engine_created(cls, engine: Engine) -> None:
+        shared = _foreign_keys.Pool()
+        event.listen(engine, "checkout", lambda connection, *_: connection._session.foreign_keys.take_from(shared))
         event.listen(engine, "checkin", _on_checkin)
+        event.listen(engine, "engine_disposed", lambda _: setattr(shared, "refuses_actions", False))
 
     def create_connect_args(self, url: URL) -> tuple[list[str], dict[str, Any]]:
         options = dict(url.query)

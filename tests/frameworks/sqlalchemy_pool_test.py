@@ -1,0 +1,119 @@
+"""A migration whose scripts each take a connection from SQLAlchemy's pool does not lose child rows."""
+
+import asyncio
+import contextlib
+import functools
+import itertools
+import warnings
+
+import sqlalchemy as sa
+from application import run_tests
+from sqlalchemy.ext.asyncio import create_async_engine
+from sqlalchemy.util import greenlet_spawn
+
+# isort: split
+from harness import Cluster
+
+OFF, ON = "PRAGMA foreign_keys=OFF", "PRAGMA foreign_keys=ON"
+CREATE = f"""{OFF}; DROP TABLE IF EXISTS orders; DROP TABLE IF EXISTS users; DROP TABLE IF EXISTS copy;
+    CREATE TABLE users(id INTEGER PRIMARY KEY);
+    CREATE TABLE orders(id INTEGER PRIMARY KEY, user REFERENCES users ON DELETE CASCADE ON UPDATE SET NULL,
+        previous REFERENCES orders ON DELETE RESTRICT);
+    INSERT INTO users VALUES(1); INSERT INTO orders(user) VALUES(1), (1); {ON}"""
+PREPARE = f"{OFF}; CREATE TABLE copy(id INTEGER PRIMARY KEY); INSERT INTO copy SELECT id FROM users"
+FAILS = f"pragma main.'FOREIGN_KEYS'(no); BEGIN; SELECT typo; COMMIT; {ON}"
+SWAP = "DROP TABLE users; ALTER TABLE copy RENAME TO users"
+
+
+def script(engine, text):
+    """Returns the error's message, or an empty string."""
+    with contextlib.closing(engine.raw_connection()) as connection:
+        try:
+            connection.executescript(text)
+            connection.commit()
+        except engine.dialect.dbapi.OperationalError as error:
+            return str(error)
+        return ""
+
+
+def orders(engine):
+    with engine.connect() as connection:
+        return connection.exec_driver_sql("SELECT count(*) FROM orders WHERE user = 1").scalar()
+
+
+@contextlib.contextmanager
+def new_engine(query="", create=sa.create_engine, **options):
+    engine = create(f"sqlite+rqlitepp://{address}?foreign_keys=on&{query}", **options)
+
+    @sa.event.listens_for(engine, "connect")
+    def set_up(connection, _):  # as SQLAlchemy's manual recommends
+        connection.execute(ON)
+
+    try:
+        assert script(engine, CREATE) == ""
+        yield engine
+    finally:
+        engine.dispose()
+
+
+def assert_cascades(engine):
+    assert orders(engine) == 2
+    assert script(engine, "DELETE FROM users") == "" and orders(engine) == 0
+
+
+def no_action_runs(create):
+    replacing = [(first, {"poolclass": sa.NullPool}) for first in (PREPARE, FAILS, OFF)]
+    pools = [(PREPARE, {}), (FAILS, {}), *replacing]
+    for (first, options), level in itertools.product(pools, ("SERIALIZABLE", "READ COMMITTED")):
+        with new_engine("", create, isolation_level=level, **options) as engine:
+            assert bool(script(engine, first)) == (first == FAILS)
+            for sql in SWAP, "DELETE FROM users", "REPLACE INTO users VALUES(1)", "UPDATE users SET id = 2":
+                assert "foreign_keys_after_script" in script(engine, sql), (first, options, level, sql)
+            assert "FOREIGN KEY" in violation(engine)
+            with engine.begin() as connection:
+                connection.exec_driver_sql("INSERT INTO orders(id) VALUES(?)", [(7,), (8,), (9,)])
+                assert connection.exec_driver_sql("DELETE FROM orders WHERE user IS NULL").rowcount == 3
+            assert script(engine, ON) == ""
+            assert_cascades(engine)
+
+
+def violation(engine):
+    try:
+        return script(engine, "INSERT INTO orders(user) VALUES(404)")
+    except engine.dialect.dbapi.IntegrityError as error:
+        return str(error)
+
+
+def test_no_action_runs_after_a_call_has_left_foreign_keys_off():
+    no_action_runs(sa.create_engine)
+
+
+def test_no_action_runs_with_asyncio():
+    create = lambda url, **options: create_async_engine(url, **options).sync_engine  # noqa: E731
+    asyncio.run(greenlet_spawn(functools.partial(no_action_runs, create)))
+
+
+def test_a_migration_in_several_scripts():
+    for query, scripts in (
+        ("", [PREPARE, "UPDATE copy SET id = id", f"{SWAP}; {ON}"]),
+        ("", [PREPARE, f"{OFF}; {SWAP}", ON]),
+        ("foreign_keys_after_script=keep", [PREPARE, SWAP, ON]),
+        ("foreign_keys_after_script=restore", [PREPARE]),
+    ):
+        with new_engine(query, isolation_level="AUTOCOMMIT") as engine:
+            assert [script(engine, text) for text in scripts] == [""] * len(scripts)
+            assert_cascades(engine)
+
+
+def test_a_disposed_engine_starts_over():
+    with new_engine() as engine:
+        script(engine, PREPARE)
+        engine.dispose()
+        assert_cascades(engine)
+
+
+if __name__ == "__main__":
+    warnings.filterwarnings("ignore", "SQLite reuses the IDs")
+    with Cluster(1) as cluster:
+        address = cluster.start().leader().http_addr
+        run_tests("SQLAlchemy's pool", globals())
