@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// A call can leave foreign keys off by accident, as a dump does, or because the next call continues a migration. The
-// driver cannot tell which, so it enforces them again, but runs none of their actions until the application has sent
-// PRAGMA foreign_keys=ON. docs/reference/drivers.md has the rules, and docs/design/0028-drivers.md the reasons.
+// A script can leave foreign keys off by accident, as a dump does, or because the next call continues a migration. The
+// driver cannot tell which, so its connection enforces them again, but runs none of their actions until the application
+// has sent PRAGMA foreign_keys=ON. See "Scripts and pools" in docs/reference/drivers.md.
 
 const actionsRefused = "the statement was not executed, because it can run an ON DELETE or ON UPDATE action, and an " +
 	"earlier call has left foreign keys off; send PRAGMA foreign_keys=ON to allow the actions, or " +
@@ -16,11 +16,18 @@ const actionsRefused = "the statement was not executed, because it can run an ON
 
 // foreignKeyState is what the application's PRAGMAs have done to one connection.
 type foreignKeyState struct {
-	value       string // as the latest PRAGMA has set them; empty again once the pool has got them back on
-	guardsPool  bool   // they were on before, and the pool does not know yet
-	willRestore bool   // when the connection returns to the pool
-	mustRestore bool   // it has returned since
+	phase     int
+	requested string // by the latest PRAGMA, even if SQLite has ignored it in a transaction
+	guard     int64  // the pool's keysTurnedOn when the connection returned
 }
+
+const (
+	keysUnchanged = iota // or turned on
+	keysTurnedOff
+	keysLeftOff // by a script
+	keysOwed    // the connection has returned to the pool since
+	keysRestored
+)
 
 // foreignKeysSetBy returns "ON" or "OFF" for a PRAGMA that sets foreign_keys, and otherwise an empty string.
 func foreignKeysSetBy(tokens []string) string {
@@ -38,35 +45,32 @@ func foreignKeysSetBy(tokens []string) string {
 
 // beforeScript precedes a call outside of a transaction. It reports whether they are on, and the call may end that.
 func (c *conn) beforeScript(ctx context.Context, script []*statement) (atRisk bool, err error) {
-	resumes, turnsOff := false, false
-	for i := len(script) - 1; i >= 0; i-- {
-		if value := script[i].foreignKeys; value != "" {
-			resumes, turnsOff = value == "ON" && i > 0 && c.isGuarded(), turnsOff || value == "OFF"
+	for i, s := range script {
+		if s.foreignKeys == "" || len(script) == 1 || !c.isReady || c.foreignKeysAfterScript == "keep" {
+			continue
 		}
-	}
-	if c.isReady && (resumes || turnsOff) {
-		atRisk, err = c.enforcesForeignKeys(ctx)
-	}
-	if atRisk && resumes { // it turns them on later, so it expects them to be off until then
-		if err = c.run(ctx, "PRAGMA foreign_keys=OFF"); err == nil {
-			c.keys.value = "OFF"
+		if s.foreignKeys == "ON" && i > 0 && c.isGuarded() { // it expects them to be off until then
+			if err = c.run(ctx, "PRAGMA foreign_keys=OFF"); err == nil {
+				c.keys.phase = keysTurnedOff
+			}
+			return true, err
 		}
+		return c.enforcesForeignKeys(ctx)
 	}
-	return atRisk, err
+	return false, nil
 }
 
 // afterScript follows a call that was at risk. PRAGMAs alone are the application's settings, and stay unless they fail.
 func (c *conn) afterScript(script []*statement, hasFailed bool) {
-	isDeliberate := !hasFailed
 	for _, s := range script {
-		isDeliberate = isDeliberate && s.verb == "PRAGMA"
+		if c.keys.phase == keysTurnedOff && (hasFailed || s.verb != "PRAGMA") {
+			c.keys.phase = keysLeftOff
+		}
 	}
-	c.keys.guardsPool = c.keys.value == "OFF" && c.foreignKeysAfterScript != "restore"
-	c.keys.willRestore = c.keys.value == "OFF" && c.foreignKeysAfterScript != "keep" && !isDeliberate
 }
 
 func (c *conn) isGuarded() bool {
-	return c.isReady && c.keys.value == "" && c.pool.refusesActions.Load()
+	return c.keys.phase == keysRestored && c.keys.guard == c.pool.keysTurnedOn.Load()
 }
 
 // executeGuarded executes a statement of the application.
@@ -77,13 +81,18 @@ func (c *conn) executeGuarded(ctx context.Context, s *statement, body []byte) (*
 		}
 	}
 	r, err := c.execute(ctx, s, body)
-	if err == nil && s.foreignKeys != "" && c.isReady && !c.inTransaction() {
-		if c.keys.value = s.foreignKeys; s.foreignKeys == "ON" {
-			c.keys = foreignKeyState{value: "ON"}
-			c.pool.refusesActions.Store(false)
-		}
+	if err != nil || s.foreignKeys == "" || !c.isReady {
+		return r, err
 	}
-	return r, err
+	switch c.keys.requested = s.foreignKeys; {
+	case c.inTransaction():
+	case s.foreignKeys == "ON":
+		c.keys.phase = keysUnchanged
+		c.pool.keysTurnedOn.Add(1)
+	case c.keys.phase != keysLeftOff:
+		c.keys.phase = keysTurnedOff
+	}
+	return r, nil
 }
 
 // checkForActions looks for a subprogram that writes and has no name, which is how SQLite compiles an action. A node
@@ -121,23 +130,22 @@ func (c *conn) enforcesForeignKeys(ctx context.Context) (bool, error) {
 }
 
 func (c *conn) returnToPool() {
-	if c.keys.guardsPool {
-		c.pool.refusesActions.Store(true)
+	if c.keys.phase == keysLeftOff {
+		c.keys.phase, c.keys.guard = keysOwed, c.pool.keysTurnedOn.Load()
+		if c.keys.requested == "ON" || c.foreignKeysAfterScript == "restore" {
+			c.keys.guard = -1
+		}
 	}
-	if c.keys.value == "ON" {
-		c.keys.value = ""
-	}
-	c.keys.guardsPool, c.keys.mustRestore = false, c.keys.willRestore
 }
 
 // restoreForeignKeys is not part of ResetSession, whose failure would replace the connection and its other settings.
 func (c *conn) restoreForeignKeys(ctx context.Context) error {
-	if !c.keys.mustRestore {
+	if c.keys.phase != keysOwed {
 		return nil
 	}
 	if err := c.run(ctx, "PRAGMA foreign_keys=ON"); err != nil {
 		return err
 	}
-	c.keys = foreignKeyState{}
+	c.keys.phase = keysRestored
 	return nil
 }

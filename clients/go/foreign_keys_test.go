@@ -48,17 +48,6 @@ func TestNoActionRunsAfterACallHasLeftForeignKeysOff(t *testing.T) {
 		"failed script": func(t *testing.T, db *sql.DB) {
 			expectError(t, exec(db, "pragma main.'FOREIGN_KEYS'(no); BEGIN; SELECT typo; COMMIT; "+keysOn), "typo")
 		},
-		"replaced connection": func(t *testing.T, db *sql.DB) {
-			db.SetMaxIdleConns(0)
-			check(t, exec(db, keysOff))
-		},
-		"other connection": func(t *testing.T, db *sql.DB) {
-			db.SetMaxOpenConns(2)
-			check(t, exec(db, prepare))
-			conn, err := db.Conn(background)
-			check(t, err)
-			t.Cleanup(func() { conn.Close() })
-		},
 	} {
 		for _, mode := range []string{"deferred", readCommitted} {
 			t.Run(name+" "+mode, func(t *testing.T) {
@@ -88,18 +77,17 @@ func TestNoActionRunsAfterACallHasLeftForeignKeysOff(t *testing.T) {
 func TestAMigrationInSeveralCalls(t *testing.T) {
 	for _, migration := range []struct {
 		options string
-		idle    int
 		calls   []string
 	}{
-		{"", 1, []string{prepare, swap + "; " + keysOn}},
-		{"", 0, []string{prepare, "UPDATE copy SET name = 'b'", swap + "; " + keysOn}},
-		{"", 0, []string{prepare, keysOff + "; " + swap, keysOn}},
-		{"", 1, []string{keysOff, prepare, swap, keysOn}},
-		{"foreign_keys_after_script=keep", 1, []string{prepare, swap, keysOn}},
+		{"", []string{prepare, swap + "; " + keysOn}},
+		{"", []string{prepare, "UPDATE copy SET name = 'b'", swap + "; " + keysOn}},
+		{"", []string{prepare, keysOff + "; " + swap, keysOn}},
+		{"", []string{prepare, keysOff + "; BEGIN; " + swap + "; " + keysOn + "; COMMIT"}},
+		{"", []string{keysOff, prepare, swap, keysOn}},
+		{"foreign_keys_after_script=keep", []string{prepare, swap, keysOn}},
 	} {
 		db, expectOrders := withOrders(t, migration.options)
 		check(t, exec(db, "DROP TRIGGER purge")) // RENAME would fail while its table is missing
-		db.SetMaxIdleConns(migration.idle)
 		runProgram(t, db, exec, migration.calls)
 		expectOrders(2)
 		check(t, exec(db, "DELETE FROM users"))
@@ -107,11 +95,13 @@ func TestAMigrationInSeveralCalls(t *testing.T) {
 	}
 }
 
-func TestKeepDoesNotCascadeOnAnotherConnection(t *testing.T) {
-	db, _ := withOrders(t, "foreign_keys_after_script=keep")
-	db.SetMaxIdleConns(0)
-	check(t, exec(db, prepare))
-	expectError(t, exec(db, swap), refusal)
+func TestOtherConnectionsRunActions(t *testing.T) {
+	for _, c := range [][2]string{{"guard", keysOff}, {"guard", prepare}, {"keep", prepare}} {
+		db, expectOrders := withOrders(t, "foreign_keys_after_script="+c[0])
+		db.SetMaxIdleConns(0)
+		runProgram(t, db, exec, []string{c[1], "DELETE FROM users"})
+		expectOrders(0)
+	}
 }
 
 func TestRestoreRunsActionsAfterAScript(t *testing.T) {
@@ -120,25 +110,16 @@ func TestRestoreRunsActionsAfterAScript(t *testing.T) {
 	expectOrders(0)
 }
 
-func TestAConnThatTurnsForeignKeysOnRunsActions(t *testing.T) {
+func TestAnyConnectionCanAllowTheActions(t *testing.T) {
 	db, expectOrders := withOrders(t, "")
 	db.SetMaxOpenConns(2)
-	conn, err := db.Conn(background)
-	check(t, err)
-	defer conn.Close()
-	check(t, exec(conn, keysOn))
 	check(t, exec(db, prepare))
-	check(t, exec(conn, "DELETE FROM users"))
-	expectOrders(0)
-}
-
-func TestAConnDoesNotAffectThePoolWhileItHasForeignKeysOff(t *testing.T) {
-	db, expectOrders := withOrders(t, "")
-	db.SetMaxOpenConns(2)
-	conn, err := db.Conn(background)
+	guarded, err := db.Conn(background)
 	check(t, err)
-	defer conn.Close()
-	check(t, exec(conn, prepare))
-	check(t, exec(db, "DELETE FROM users"))
+	defer guarded.Close()
+	check(t, db.Ping()) // opens a connection, whose own setup does not count
+	expectError(t, exec(guarded, "DELETE FROM users"), refusal)
+	check(t, exec(db, keysOn))
+	check(t, exec(guarded, "DELETE FROM users"))
 	expectOrders(0)
 }

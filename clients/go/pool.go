@@ -25,7 +25,7 @@ type pool struct {
 	byGoroutine map[string]*lostTransactions // none is empty
 	single      *conn                        // with single_connection
 
-	refusesActions atomic.Bool // of foreign keys, because a connection has come back with them turned off
+	keysTurnedOn atomic.Int64 // how often the application has sent PRAGMA foreign_keys=ON
 }
 
 // add registers the only connection. The statements of a second one would run outside of its transaction.

@@ -21,7 +21,7 @@ CREATE = f"""{OFF}; DROP TABLE IF EXISTS orders; DROP TABLE IF EXISTS users; DRO
         previous REFERENCES orders ON DELETE RESTRICT);
     INSERT INTO users VALUES(1); INSERT INTO orders(user) VALUES(1), (1); {ON}"""
 PREPARE = f"{OFF}; CREATE TABLE copy(id INTEGER PRIMARY KEY); INSERT INTO copy SELECT id FROM users"
-FAILS = f"pragma main.'FOREIGN_KEYS'(no); BEGIN; SELECT typo; COMMIT; {ON}"
+FAILS = f"pragma FOREIGN_KEYS(no); BEGIN; SELECT typo; COMMIT; {ON}"
 SWAP = "DROP TABLE users; ALTER TABLE copy RENAME TO users"
 
 
@@ -62,13 +62,11 @@ def assert_cascades(engine):
 
 
 def no_action_runs(create):
-    replacing = [(first, {"poolclass": sa.NullPool}) for first in (PREPARE, FAILS, OFF)]
-    pools = [(PREPARE, {}), (FAILS, {}), *replacing]
-    for (first, options), level in itertools.product(pools, ("SERIALIZABLE", "READ COMMITTED")):
-        with new_engine("", create, isolation_level=level, **options) as engine:
+    for first, level in itertools.product((PREPARE, FAILS), ("SERIALIZABLE", "READ COMMITTED")):
+        with new_engine("", create, isolation_level=level) as engine:
             assert bool(script(engine, first)) == (first == FAILS)
             for sql in SWAP, "DELETE FROM users", "REPLACE INTO users VALUES(1)", "UPDATE users SET id = 2":
-                assert "foreign_keys_after_script" in script(engine, sql), (first, options, level, sql)
+                assert "foreign_keys_after_script" in script(engine, sql), (first, level, sql)
             assert "FOREIGN KEY" in violation(engine)
             with engine.begin() as connection:
                 connection.exec_driver_sql("INSERT INTO orders(id) VALUES(?)", [(7,), (8,), (9,)])
@@ -97,6 +95,7 @@ def test_a_migration_in_several_scripts():
     for query, scripts in (
         ("", [PREPARE, "UPDATE copy SET id = id", f"{SWAP}; {ON}"]),
         ("", [PREPARE, f"{OFF}; {SWAP}", ON]),
+        ("", [PREPARE, f"{OFF}; BEGIN; {SWAP}; {ON}; COMMIT"]),
         ("foreign_keys_after_script=keep", [PREPARE, SWAP, ON]),
         ("foreign_keys_after_script=restore", [PREPARE]),
     ):
@@ -105,11 +104,32 @@ def test_a_migration_in_several_scripts():
             assert_cascades(engine)
 
 
-def test_a_disposed_engine_starts_over():
+def test_a_script_that_ends_in_the_transaction_of_its_connection():
     with new_engine() as engine:
-        script(engine, PREPARE)
-        engine.dispose()
+        assert script(engine, f"{PREPARE}; {SWAP}; {ON}") == ""
         assert_cascades(engine)
+
+
+def test_other_connections_run_actions():
+    for mode, first in ("guard", OFF), ("guard", PREPARE), ("keep", PREPARE):
+        with new_engine(f"foreign_keys_after_script={mode}", poolclass=sa.NullPool) as engine:
+            assert script(engine, first) == ""
+            assert_cascades(engine)
+
+
+def test_any_connection_can_allow_the_actions():
+    with new_engine() as engine:
+        assert script(engine, PREPARE) == ""
+        with engine.connect() as guarded:
+            assert orders(engine) == 2  # opens a connection, whose own setup does not count
+            with contextlib.suppress(sa.exc.OperationalError):
+                guarded.exec_driver_sql("DELETE FROM users")
+                raise AssertionError("the action has run")
+            guarded.rollback()
+            assert script(engine, ON) == ""
+            guarded.exec_driver_sql("DELETE FROM users")
+            guarded.commit()
+        assert orders(engine) == 0
 
 
 if __name__ == "__main__":

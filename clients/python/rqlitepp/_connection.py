@@ -324,7 +324,8 @@ class BaseCursor:
                     yield from connection._execute(statement, elements)
             is_deliberate = verbs <= {"PRAGMA", ""}
         finally:
-            keys.will_restore |= had_foreign_keys and keys.value == "OFF" and not is_deliberate
+            if had_foreign_keys and keys.phase == "turned off" and not is_deliberate:
+                keys.phase = "left off"
 
     def _fetch(self, count: int | None) -> list[Any]:
         self._check_open()

@@ -1,12 +1,13 @@
 """What a pool does about foreign keys that one of its users has left off. It does no I/O.
 
-A call can leave them off by accident, as a dump does, or because the next call continues a migration. The driver cannot
-tell which, so it enforces them again, but runs none of their actions until the application has sent
-PRAGMA foreign_keys=ON. docs/reference/drivers.md has the rules, and docs/design/0028-drivers.md the reasons.
+A script can leave them off by accident, as a dump does, or because the next call continues a migration. The driver
+cannot tell which, so its connection enforces them again, but runs none of their actions until the application has sent
+PRAGMA foreign_keys=ON. See "Scripts and pools" in docs/reference/drivers.md.
 """
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from typing import Literal
 
 from ._errors import OperationalError
 
@@ -19,7 +20,7 @@ _ACTIONS_REFUSED = (
 
 @dataclass
 class Pool:
-    refuses_actions: bool = False
+    turned_on: int = 0  # how often the application has sent PRAGMA foreign_keys=ON
 
 
 @dataclass
@@ -27,36 +28,29 @@ class ForeignKeys:
     """The state of one connection."""
 
     mode: str  # foreign_keys_after_script
-    pool: Pool | None = None  # from the first checkout, so that the pool's own setup does not count
-    value: str = ""  # as the latest PRAGMA has set them; empty again once the pool has got them back on
-    guards_pool: bool = False  # they were on before, and the pool does not know yet
-    will_restore: bool = False  # when the connection returns to the pool
-    must_restore: bool = False  # it has returned since
+    pool: Pool = field(default_factory=Pool)  # shared from the first checkout, so that the pool's setup does not count
+    # "left off" follows a script, and "owed" the return to the pool after that.
+    phase: Literal["unchanged", "turned off", "left off", "owed", "restored"] = "unchanged"
+    requested: str = ""  # by the latest PRAGMA, even if SQLite has ignored it in a transaction
+    guard: int | None = None  # the pool's count when the connection returned
 
     @property
     def is_guarded(self) -> bool:
-        return self.pool is not None and self.pool.refuses_actions and not self.value
+        return self.phase in ("owed", "restored") and self.guard == self.pool.turned_on
 
-    def observe(self, value: str, were_on: bool) -> None:
-        """Follows a PRAGMA that has set them."""
-        self.value = value
-        self.guards_pool |= were_on and self.mode != "restore"
-        if value == "ON":
-            self.guards_pool = self.will_restore = False
-            if self.pool:
-                self.pool.refuses_actions = False
-
-    def take_from(self, pool: Pool) -> None:
-        self.pool = pool
-        if self.value == "ON":
-            self.value = ""
+    def observe(self, value: str, in_transaction: bool) -> None:
+        """Follows a PRAGMA that sets them."""
+        self.requested = value
+        if value == "ON" and not in_transaction:
+            self.phase = "unchanged"
+            self.pool.turned_on += 1
+        elif not in_transaction and self.phase != "left off":
+            self.phase = "turned off"
 
     def return_to_pool(self) -> None:
-        if self.pool and self.guards_pool:
-            self.pool.refuses_actions = True
-        self.guards_pool = False
-        if self.will_restore and self.mode != "keep":
-            self.value, self.will_restore, self.must_restore = "", False, True
+        if self.phase == "left off" and self.mode != "keep":
+            self.phase = "owed"
+            self.guard = self.pool.turned_on if self.mode == "guard" and self.requested == "OFF" else None
 
 
 def explained(element: bytes) -> bytes:

@@ -82,9 +82,6 @@ class Session:
         may_want_rowid = self._transaction and self._transaction.wanted_rowid
         if may_want_rowid and statement.verb != "ROLLBACK" and not statement.is_plain_query:
             yield from self._fetch_wanted_rowid_before(statement)
-        sets_keys = bool(statement.foreign_keys) and not self.in_transaction
-        may_guard = sets_keys and statement.foreign_keys == "OFF" and self.foreign_keys.pool is not None
-        keys_were_on = may_guard and (yield from self.enforces_foreign_keys())
         self._unfinished, self._was_autocommit = statement, not (self._transaction or self._aborted)
         self._commit_was_interrupted = False
         self.has_only_queried &= statement.is_plain_query
@@ -96,8 +93,8 @@ class Session:
         except Error as error:
             self._finish(statement, elements, error)
             raise
-        if sets_keys:
-            self.foreign_keys.observe(statement.foreign_keys, keys_were_on)
+        if statement.foreign_keys:
+            self.foreign_keys.observe(statement.foreign_keys, self.in_transaction)
         self._finish(statement, elements, reply)
         return reply
 
@@ -146,9 +143,9 @@ class Session:
             self._cluster.follow_leader()
         if self._unsettled and not (statement.only_reads and self.settings.level not in ("linearizable", "strong")):
             yield from self._settle(self._unsettled, patience)
-        if self._transaction is None and self.foreign_keys.must_restore:
+        if self._transaction is None and self.foreign_keys.phase == "owed":
             yield from self._renew_token(patience, b'["PRAGMA foreign_keys=1"]')
-            self.foreign_keys.must_restore = False
+            self.foreign_keys.phase = "restored"
         if self._transaction is None and statement.is_read_committed:
             yield from self._enable_foreign_keys(patience)
             self._begin(None).begin_read_committed(elements[0])

@@ -130,9 +130,8 @@ class Dialect(SQLiteDialect):
     @classmethod
     def engine_created(cls, engine: Engine) -> None:
         shared = _foreign_keys.Pool()
-        event.listen(engine, "checkout", lambda connection, *_: connection._session.foreign_keys.take_from(shared))
+        event.listen(engine, "checkout", lambda taken, *_: setattr(taken._session.foreign_keys, "pool", shared))
         event.listen(engine, "checkin", _on_checkin)
-        event.listen(engine, "engine_disposed", lambda _: setattr(shared, "refuses_actions", False))
 
     def create_connect_args(self, url: URL) -> tuple[list[str], dict[str, Any]]:
         options = dict(url.query)

@@ -21,7 +21,8 @@ export async function keepingForeignKeys<T>(
   { foreignKeys: fallback, foreignKeysAfterScript: mode }: Settings,
   work: (session: Session) => Promise<T>,
 ): Promise<T> {
-  const firstSetting = script.find(({ foreignKeys }) => foreignKeys);
+  const settings = script.filter(({ foreignKeys }) => foreignKeys);
+  const [firstSetting] = settings;
   if (script.length === 1 || !firstSetting || mode === "keep") return work(session);
   const signal = script[0]?.signal;
   const [before] = await query(session, bind({ sql: "PRAGMA foreign_keys", signal }));
@@ -30,13 +31,15 @@ export async function keepingForeignKeys<T>(
     await session.run("PRAGMA foreign_keys=OFF", signal); // it turns them on later, so it expects them off until then
   }
   let isDeliberate = false;
+  let isFinished = false; // its last PRAGMA turns them on, which SQLite ignores in a transaction
   try {
     const result = await work(session);
     isDeliberate = script.every(({ verb }) => verb === "PRAGMA");
+    isFinished = settings.at(-1)?.foreignKeys === "ON";
     return result;
   } finally {
     session.owesForeignKeys = wereOn && !isDeliberate && session.foreignKeys === "OFF";
-    if (session.owesForeignKeys) session.foreignKeys = mode === "guard" ? "guarded" : "ON";
+    if (session.owesForeignKeys) session.foreignKeys = mode === "guard" && !isFinished ? "guarded" : "ON";
   }
 }
 

@@ -43,7 +43,11 @@ public final class PoolTest {
             actions(db, other);
             migration(db, PREPARE, "UPDATE copy SET id = id", SWAP + "; " + ON);
             migration(db, PREPARE, OFF + "; " + SWAP, ON);
+            migration(db, PREPARE, OFF + "; BEGIN; " + SWAP + "; " + ON + "; COMMIT");
             migration(keep, PREPARE, SWAP, ON);
+            otherConnection(db, OFF, other);
+            otherConnection(db, PREPARE, other);
+            otherConnection(keep, PREPARE, other);
             migration(restore, PREPARE);
             threads(db, other);
         }
@@ -108,14 +112,11 @@ public final class PoolTest {
         for (String script : List.of(PREPARE, "pragma main.'FOREIGN_KEYS'(no); BEGIN; SELECT typo; COMMIT; " + ON)) {
             expect(db, CREATE, "ok");
             expect(db, script, script.contains("typo") ? "typo" : "ok");
-            for (Connection pooled : List.of(other, db)) {
-                for (boolean autoCommit : List.of(false, true)) {
-                    pooled.setAutoCommit(autoCommit);
-                    for (String sql : List.of(SWAP, "DELETE FROM users", "REPLACE INTO users VALUES(1)",
-                            "INSERT INTO orders(id) VALUES(8); DELETE FROM orders WHERE id = 8; "
-                                    + "UPDATE users SET id = 2")) {
-                        expect(pooled, sql, "foreign_keys_after_script");
-                    }
+            for (boolean autoCommit : List.of(false, true)) {
+                db.setAutoCommit(autoCommit);
+                for (String sql : List.of(SWAP, "DELETE FROM users", "REPLACE INTO users VALUES(1)",
+                        "INSERT INTO orders(id) VALUES(8); DELETE FROM orders WHERE id = 8; UPDATE users SET id = 2")) {
+                    expect(db, sql, "foreign_keys_after_script");
                 }
             }
             try (PreparedStatement insert = db.prepareStatement("INSERT INTO orders(id) VALUES(?)")) {
@@ -128,6 +129,13 @@ public final class PoolTest {
             expect(db, "DELETE FROM users", "ok");
             expect(db, ORDERS, "0");
         }
+    }
+
+    private static void otherConnection(Connection db, String script, Connection other) throws SQLException {
+        expect(db, CREATE, "ok");
+        expect(db, script, "ok");
+        expect(other, "DELETE FROM users", "ok");
+        expect(other, ORDERS, "0");
     }
 
     private static void migration(Connection db, String... scripts) throws SQLException {

@@ -124,6 +124,7 @@ for (const script of [PREPARE, `pragma main.'FOREIGN_KEYS'(no); BEGIN; SELECT ty
 for (const [options, ...scripts] of [
   ["", PREPARE, "UPDATE copy SET id = id", `${SWAP}; ${ON}`],
   ["", PREPARE, `${OFF}; ${SWAP}`, ON],
+  ["", PREPARE, `${OFF}; BEGIN; ${SWAP}; ${ON}; COMMIT`],
   ["?foreign_keys_after_script=keep", PREPARE, SWAP, ON],
   ["?foreign_keys_after_script=restore", PREPARE],
 ]) {

@@ -1,11 +1,12 @@
 package rqlitepp;
 
 import java.util.List;
+import java.util.function.BooleanSupplier;
 
 /**
- * A call can leave foreign keys off by accident, as a dump does, or because the next call continues a migration. The
- * driver cannot tell which, so it enforces them again, but runs none of their actions until the application has sent
- * PRAGMA foreign_keys=ON. docs/reference/drivers.md has the rules, and docs/design/0028-drivers.md the reasons.
+ * A script can leave foreign keys off by accident, as a dump does, or because the next call continues a migration. The
+ * driver cannot tell which, so its connection enforces them again, but runs none of their actions until the application
+ * has sent PRAGMA foreign_keys=ON. See "Scripts and pools" in docs/reference/drivers.md.
  * The monitor of the connection guards this object.
  */
 final class ForeignKeys {
@@ -16,17 +17,16 @@ final class ForeignKeys {
             + "the actions, or PRAGMA foreign_keys=OFF to continue a migration, or add "
             + "foreign_keys_after_script=restore or keep to the URL";
 
+    /** LEFT_OFF follows a script, and OWED the return to the pool after that. */
+    private enum Phase { UNCHANGED, TURNED_OFF, LEFT_OFF, OWED, RESTORED }
+
     private final Session session;
     private final Settings settings;
-    /** Null until the connection is known to be in a pool. */
-    private Pool pool;
-    /** As the latest PRAGMA has set them. It is empty again once the pool has got them back on. */
-    private String value = "";
-    /** They were on before, and the pool does not know yet. */
-    private boolean guardsPool;
-    private boolean willRestore;
-    /** The connection has returned to the pool since. */
-    private boolean mustRestore;
+    private Phase phase = Phase.UNCHANGED;
+    /** By the latest PRAGMA, even if SQLite has ignored it in a transaction. */
+    private String requested = "";
+    /** Whether the application has not turned them on since the connection returned to the pool. */
+    private BooleanSupplier guard = () -> false;
 
     ForeignKeys(Session session, Settings settings) {
         this.session = session;
@@ -54,40 +54,35 @@ final class ForeignKeys {
         if (session.inTransaction()) {
             return false;
         }
-        if (mustRestore) {
+        if (phase == Phase.OWED) {
             session.run(deadline, "PRAGMA foreign_keys=ON");
-            value = "";
-            willRestore = false;
-            mustRestore = false;
+            phase = Phase.RESTORED;
         }
-        if (script.stream().noneMatch(sql -> sql.verb().equals("PRAGMA"))) {
+        if (script.size() < 2 || settings.foreignKeysAfterScript.equals("keep")) {
             return false;
         }
-        List<String> values = script.stream().map(ForeignKeys::setBy).toList();
-        int on = values.indexOf("ON");
-        boolean resumes = isGuarded() && on > 0 && !values.subList(0, on).contains("OFF");
-        if (!resumes && !values.contains("OFF")) {
+        String first = script.stream().map(ForeignKeys::setBy).filter(set -> !set.isEmpty()).findFirst().orElse("");
+        if (first.isEmpty()) {
             return false;
+        }
+        if (first.equals("ON") && setBy(script.get(0)).isEmpty() && isGuarded()) { // it expects them off until then
+            session.run(deadline, "PRAGMA foreign_keys=OFF");
+            phase = Phase.TURNED_OFF;
+            return true;
         }
         Rows rows = query(deadline, QUERY, "[" + QUERY.json() + "]"); // none without the permission query
-        boolean areOn = rows.size() == 0 ? Boolean.TRUE.equals(settings.foreignKeys) : rows.get(0)[0].equals(1L);
-        if (areOn && resumes) { // it turns them on later, so it expects them to be off until then
-            session.run(deadline, "PRAGMA foreign_keys=OFF");
-            value = "OFF";
-        }
-        return areOn;
+        return rows.size() == 0 ? Boolean.TRUE.equals(settings.foreignKeys) : rows.get(0)[0].equals(1L);
     }
 
     /** Follows a script that was at risk. PRAGMAs alone are the application's settings, and stay unless they fail. */
     void afterScript(List<Sql> script, boolean hasFailed) {
-        boolean isDeliberate = !hasFailed && script.stream().allMatch(sql -> sql.verb().equals("PRAGMA"));
-        guardsPool = value.equals("OFF") && !settings.foreignKeysAfterScript.equals("restore");
-        willRestore = value.equals("OFF") && !settings.foreignKeysAfterScript.equals("keep") && !isDeliberate;
+        if (phase == Phase.TURNED_OFF && (hasFailed || !script.stream().allMatch(sql -> sql.verb().equals("PRAGMA")))) {
+            phase = Phase.LEFT_OFF;
+        }
     }
 
     private boolean isGuarded() {
-        return pool != null && pool.refusesActions && value.isEmpty()
-                && !settings.foreignKeysAfterScript.equals("restore");
+        return phase == Phase.RESTORED && guard.getAsBoolean();
     }
 
     /**
@@ -113,32 +108,30 @@ final class ForeignKeys {
         }
     }
 
-    /** Follows a statement that has succeeded outside of a transaction. */
-    void observe(Sql sql) {
+    /** Follows a PRAGMA that has succeeded. The pool is null during its own setup of the connection. */
+    void observe(Sql sql, Pool pool) {
         String set = setBy(sql);
-        value = set.isEmpty() ? value : set;
+        requested = set.isEmpty() ? requested : set;
+        if (set.isEmpty() || session.inTransaction()) {
+            return;
+        }
         if (set.equals("ON")) {
-            guardsPool = false;
-            willRestore = false;
+            phase = Phase.UNCHANGED;
             if (pool != null) {
-                pool.refusesActions = false;
+                pool.keysTurnedOn.incrementAndGet();
             }
+        } else if (phase != Phase.LEFT_OFF) {
+            phase = Phase.TURNED_OFF;
         }
     }
 
-    /** Earlier statements were the pool's own setup. */
-    void takeFrom(Pool owner) {
-        pool = owner;
-        value = value.equals("ON") ? "" : value;
-        guardsPool = false;
-    }
-
-    void returnTo(Pool owner) {
-        if (guardsPool) {
-            owner.refusesActions = true;
+    void returnTo(Pool pool) {
+        if (phase == Phase.LEFT_OFF) {
+            phase = Phase.OWED;
+            boolean guards = !requested.equals("ON") && !settings.foreignKeysAfterScript.equals("restore");
+            long count = pool.keysTurnedOn.get();
+            guard = () -> guards && pool.keysTurnedOn.get() == count;
         }
-        mustRestore = willRestore;
-        takeFrom(owner);
     }
 
     private Rows query(Deadline deadline, Sql sql, String body) throws Failure {

@@ -131,8 +131,8 @@ final class JdbcConnection extends ConnectionDefaults {
                 session.run(deadline, "BEGIN " + nextMode(sql));
             }
             Reply reply = session.execute(deadline, sql, body);
-            if (sql.verb().equals("PRAGMA") && !session.inTransaction() && reply.last().code.isEmpty()) {
-                foreignKeys.observe(sql);
+            if (sql.verb().equals("PRAGMA") && reply.last().code.isEmpty()) {
+                foreignKeys.observe(sql, pool);
             }
             return reply;
         } catch (Failure e) {
@@ -281,7 +281,6 @@ final class JdbcConnection extends ConnectionDefaults {
     @Override
     public synchronized void beginRequest() {
         pool = pool == null ? Pool.of(settings) : pool;
-        foreignKeys.takeFrom(pool);
     }
 
     /**

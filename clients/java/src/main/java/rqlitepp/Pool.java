@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.WeakHashMap;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicLong;
 
 /**
  * What pooled connections know about each other. JDBC does not identify a pool, so it is shared by all of the process
@@ -21,8 +22,8 @@ final class Pool {
     private static final Duration SHARED_REFUSAL = Duration.ofSeconds(5);
     private static final Map<List<String>, Pool> POOLS = new ConcurrentHashMap<>();
 
-    /** Of foreign keys, because a connection has come back with them turned off. */
-    volatile boolean refusesActions;
+    /** How often the application has sent PRAGMA foreign_keys=ON. */
+    final AtomicLong keysTurnedOn = new AtomicLong();
 
     private final Set<Thread> threads = Collections.newSetFromMap(new WeakHashMap<>());
     private long lost;
