@@ -58,12 +58,14 @@ export class PrismaRqlite extends PrismaLibSql {
       const own = await adapterOn({ transaction: () => client.transaction(mode) });
       return bindingIntegers(await own.startTransaction(MODES.has(level) ? undefined : level));
     };
-    adapter.startTransaction = (level) => {
+    adapter.startTransaction = async (level) => {
       const mode = level === "SERIALIZABLE" ? serializable : MODES.get(level);
       if (!this.#turns || MODES.has(level)) return start(level, mode);
+      const takesLock = transactionMode !== "deferred" && transactionMode !== "concurrent";
+      if (takesLock && this.#turns.isNested()) await this.#turns.letOuterEnd();
       if (!this.#turns.isNested()) return inTurn(this.#turns, () => start(level, mode));
       // The outer transaction may hold the write lock, so this one requests it only if it writes.
-      return start(level, transactionMode === "concurrent" ? mode : "deferred");
+      return start(level, takesLock ? "deferred" : mode);
     };
     return bindingIntegers(adapter);
   }

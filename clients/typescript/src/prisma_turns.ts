@@ -1,6 +1,7 @@
 // The order of the transactions and writes of one Prisma client (docs/design/0028-drivers.md#typescript).
 
 import { AsyncLocalStorage } from "node:async_hooks";
+import { setTimeout as sleep } from "node:timers/promises";
 
 /** A call of the application to Prisma, and the call in whose callback it was made. */
 interface Call {
@@ -14,6 +15,7 @@ interface TracingHelper {
 }
 
 const CALLS = ["transaction", "operation"]; // names of spans
+const NESTED_DELAY_MS = 500; // well below Prisma's default maxWait
 const NO_TRACING = {
   isEnabled: () => false,
   getTraceParent: () => "00-10-10-00",
@@ -28,6 +30,7 @@ const observed = new WeakSet<TracingHelper>();
 /** Transactions run one at a time, and writes run together between them, all in the order of their arrival. */
 export class Turns {
   #transaction: Promise<unknown> = Promise.resolve(); // ends with the last one in the queue
+  #current: Promise<void> | undefined; // ends with the transaction that has the turn
   readonly #writes = new Set<Promise<void>>();
 
   constructor() {
@@ -41,6 +44,17 @@ export class Turns {
     return false;
   }
 
+  /**
+   * For a nested transaction. Nothing shows whether the callback awaits it. If not, the outer transaction usually ends
+   * in a moment, and the nested one should follow it instead of reading rows that it is about to change.
+   */
+  async letOuterEnd(): Promise<void> {
+    const timer = new AbortController();
+    await Promise.race([this.#current, sleep(NESTED_DELAY_MS, undefined, { signal: timer.signal })]).finally(() =>
+      timer.abort(),
+    );
+  }
+
   /** Resolves to the function that ends the turn. */
   async take(kind: "transaction" | "write"): Promise<() => void> {
     const earlier = kind === "write" ? this.#transaction : Promise.all([this.#transaction, ...this.#writes]);
@@ -52,6 +66,7 @@ export class Turns {
     else this.#transaction = ended;
     const call = calls.getStore();
     await earlier;
+    if (kind === "transaction") this.#current = ended;
     if (call) call.hasTurnIn = this;
     return () => {
       if (call) call.hasTurnIn = undefined;

@@ -1,6 +1,7 @@
 // Without transaction_mode=read_committed, the transactions and writes of one client take turns.
 
 import assert from "node:assert/strict";
+import timers from "node:timers/promises";
 import { PrismaRqlite } from "rqlitepp/prisma";
 import { PrismaClient } from "./client.mjs";
 
@@ -59,6 +60,19 @@ async function checkTurns(mode) {
 
 await connect("").$executeRaw`CREATE TABLE log(v)`;
 for (const mode of ["", "deferred", "concurrent"]) await checkTurns(mode);
+
+// A transaction that the callback does not await follows the outer one, however slow this machine is.
+const sleep = timers.setTimeout;
+timers.setTimeout = (_, ...rest) => sleep(3_600_000, ...rest);
+const plain = connect("");
+const [start, later] = [await balanceIn(plain), []];
+await plain.$transaction(async (tx) => {
+  await deposit(tx);
+  later.push(plain.$transaction(deposit));
+});
+await later[0];
+assert.equal(await balanceIn(plain), start + 2);
+timers.setTimeout = sleep;
 
 // The application enables tracing later, as @prisma/instrumentation does.
 const spans = [];
