@@ -55,6 +55,7 @@ paths:
         - $ref: "#/components/parameters/associative"
         - $ref: "#/components/parameters/blob_array"
         - $ref: "#/components/parameters/exact"
+        - $ref: "#/components/parameters/undeclared_blobs"
         - $ref: "#/components/parameters/qualify_columns"
         - $ref: "#/components/parameters/max_rows"
         - $ref: "#/components/parameters/pretty"
@@ -94,6 +95,7 @@ paths:
         - $ref: "#/components/parameters/associative"
         - $ref: "#/components/parameters/blob_array"
         - $ref: "#/components/parameters/exact"
+        - $ref: "#/components/parameters/undeclared_blobs"
         - $ref: "#/components/parameters/qualify_columns"
         - $ref: "#/components/parameters/max_rows"
         - $ref: "#/components/parameters/pretty"
@@ -127,6 +129,7 @@ paths:
         - $ref: "#/components/parameters/associative"
         - $ref: "#/components/parameters/blob_array"
         - $ref: "#/components/parameters/exact"
+        - $ref: "#/components/parameters/undeclared_blobs"
         - $ref: "#/components/parameters/qualify_columns"
         - $ref: "#/components/parameters/max_rows"
         - $ref: "#/components/parameters/pretty"
@@ -165,6 +168,7 @@ paths:
         - $ref: "#/components/parameters/associative"
         - $ref: "#/components/parameters/blob_array"
         - $ref: "#/components/parameters/exact"
+        - $ref: "#/components/parameters/undeclared_blobs"
         - $ref: "#/components/parameters/qualify_columns"
         - $ref: "#/components/parameters/max_rows"
         - $ref: "#/components/parameters/pretty"
@@ -203,6 +207,7 @@ paths:
         - $ref: "#/components/parameters/associative"
         - $ref: "#/components/parameters/blob_array"
         - $ref: "#/components/parameters/exact"
+        - $ref: "#/components/parameters/undeclared_blobs"
         - $ref: "#/components/parameters/qualify_columns"
         - $ref: "#/components/parameters/max_rows"
         - $ref: "#/components/parameters/pretty"
@@ -1717,6 +1722,11 @@ components:
       name: exact
       in: query
       description: Return values as they are stored, and BLOBs as objects with the key `blob`.
+      schema: {$ref: "#/components/schemas/Switch"}
+    undeclared_blobs:
+      name: undeclared_blobs
+      in: query
+      description: The same as `exact` with `blob_array`, but Release 6 ignores it.
       schema: {$ref: "#/components/schemas/Switch"}
     qualify_columns:
       name: qualify_columns

@@ -166,7 +166,7 @@ class Scripts(ShellTest):
         self.assertEqual(
             server.paths(),
             [
-                "/db/request?blob_array=&exact=&freshness=1s&level=none&raft_index=",
+                "/db/request?undeclared_blobs=&freshness=1s&level=none&raft_index=",
                 "/db/request?blob_array=&freshness=1s&level=none&raft_index=",
             ],
         )
@@ -176,15 +176,19 @@ class Scripts(ShellTest):
         self.shell(server.port, "--consistency", "none", "-e", "DELETE FROM t", "-e", "SELECT 1", "-e", ".tables")
         self.assertEqual(
             server.paths()[:2],
-            ["/db/request?blob_array=&exact=&level=none&raft_index=",
+            ["/db/request?undeclared_blobs=&level=none&raft_index=",
              "/db/request?level=none&raft_index=&min_index=12"],
         )
         self.assertIn("&min_index=12&q=", server.paths()[2])
 
-    def test_byte_arrays_of_rqlite_v10_are_shown_in_base64(self):
-        answer = {"results": [{"columns": ["b"], "types": ["blob"], "values": [[[0, 255]]]}]}
-        server = self.server({"/db/request": answer})
-        self.assertEqual(self.shell(server.port, "-m", "list", "-e", "SELECT b FROM t")[1], "b\nAP8=\n")
+    def test_a_server_that_cannot_list_undeclared_blobs_converts_the_values_itself(self):
+        def release_6(handler, request):
+            kind, value = ("blob", {"blob": "YWI="}) if "exact" in request.path else ("text", "ab")
+            result = {"columns": ["b"], "types": [kind], "values": [[value]]}
+            handler.give(200, json.dumps({"results": [result]}).encode())
+
+        server = self.server({"/db/request": release_6})
+        self.assertEqual(self.shell(server.port, "-m", "list", "-e", "SELECT x'6162' b")[1], "b\nab\n")
 
     def test_insert_statements_hold_the_bytes_of_blobs(self):
         answer = {"results": [{"columns": ["a", "b"], "types": ["blob", "blob"], "values": [["QUJD", [0, 255]]]}]}
@@ -368,7 +372,7 @@ class Scripts(ShellTest):
         server = self.server({"/db/session": lambda h, r: h.give(501), "/db/request": ONE})
         begun = ["-e", "BEGIN", "-e", "DELETE FROM t -- all;", "-e", ".mode column"]
         self.assertEqual(self.shell(server.port, *begun)[0], 1)
-        self.assertEqual(server.paths(), ["/db/session?blob_array=&exact=&on_error=rollback"])
+        self.assertEqual(server.paths(), ["/db/session?undeclared_blobs=&on_error=rollback"])
         self.assertEqual(self.shell(server.port, *begun, "-e", "ROLLBACK"), (0, TABLE_OF_ONE, ""))
         self.assertEqual([r.body for r in server.requests[2:]], [r'["BEGIN\n;DELETE FROM t -- all;\n;ROLLBACK"]'])
 

@@ -272,10 +272,13 @@ std::string Session::place_text(const Place& place, std::string_view text) const
 
 std::string Session::sql_parameters() const {
   std::string parameters;
-  if (needs_exact_values(settings_.render.mode) || connection_.has_sessions())  // rqlite v10 has neither
+  if (needs_exact_values(settings_.render.mode)) {
     parameters += "&blob_array=&exact=";
-  else if (settings_.blob_array && !settings_.force_writes)
-    parameters += "&blob_array=";
+  } else {
+    if (settings_.blob_array && !settings_.force_writes) parameters += "&blob_array=";
+    // Release 6 ignores this parameter. With `exact`, it would not tell which BLOBs the API shows as text.
+    if (connection_.has_sessions()) parameters += "&undeclared_blobs=";
+  }
   if (!settings_.force_writes && settings_.style != Style::Piped) {
     if (!settings_.freshness.empty()) parameters += "&freshness=" + query_escaped(settings_.freshness);
     if (settings_.consistency_given) parameters += "&level=" + settings_.consistency;

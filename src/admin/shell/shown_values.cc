@@ -43,7 +43,6 @@ Json shown_number(const Json& value, sql::Show show, bool has_seconds) {
 
 Json shown_blob(const Json& value, bool as_text, ValueForms forms) {
   std::string bytes = decode_base64(value["blob"].text()).value_or(""), base64;
-  for (const Json& byte : value.elements()) bytes += static_cast<char>(integer_of(byte).value_or(0));  // of rqlite v10
   if (as_text) return Json::string(is_utf8(bytes) ? bytes : "x'" + hex_of(bytes) + "'");
   if (!forms.blob_array) return append_base64(base64, bytes), Json::string(std::move(base64));
   std::vector<Json> numbers;
@@ -68,7 +67,7 @@ std::string convert_exact_values(Rows& rows, const Json& result, ValueForms form
                "' are shown as Unix seconds. If they are milliseconds, use the mode csv-exact to see them as stored";
       if (value.is(Json::Kind::Number))
         value = shown_number(value, show, has_seconds);
-      else if (value.is(Json::Kind::Object) || value.is(Json::Kind::Array))
+      else if (value.is(Json::Kind::Object))
         value = shown_blob(value, sql::is_text_like(rows.types[i]), forms);
       else if (show == sql::Show::Date && sql::is_date(value.text()))
         value = date_or(value, value.text());

@@ -109,10 +109,10 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   out.pretty = flag("pretty");
   out.timings = flag("timings");
   out.associative = flag("associative");
-  out.blob_array = flag("blob_array");
+  out.blob_array = flag("blob_array") || flag("undeclared_blobs");
   out.qualify_columns = flag("qualify_columns");
   out.raft_index = flag("raft_index");
-  out.exact = flag("exact");
+  out.exact = flag("exact") || flag("undeclared_blobs");
   out.transaction = flag("transaction");
   out.redirect = flag("redirect");
   out.queue = flag("queue");
