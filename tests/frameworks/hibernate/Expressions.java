@@ -2,6 +2,7 @@ import jakarta.persistence.Column;
 import jakarta.persistence.Entity;
 import jakarta.persistence.Id;
 import java.math.BigDecimal;
+import java.math.BigInteger;
 import java.math.MathContext;
 import java.sql.Timestamp;
 import java.time.Duration;
@@ -9,6 +10,7 @@ import java.time.Instant;
 import java.time.LocalDate;
 import java.time.LocalDateTime;
 import java.time.LocalTime;
+import java.time.OffsetDateTime;
 import java.time.ZoneId;
 import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
@@ -20,6 +22,8 @@ import java.util.TimeZone;
 import java.util.function.Function;
 import java.util.stream.Stream;
 import org.hibernate.SessionFactory;
+import org.hibernate.annotations.TimeZoneStorage;
+import org.hibernate.annotations.TimeZoneStorageType;
 import org.hibernate.cfg.Configuration;
 
 /**
@@ -62,14 +66,34 @@ public class Expressions {
             "select year(due), count(*) from Account where due is not null group by year(due) order by 1",
             "select extract(hour from local datetime), extract(hour from local time), local date, current_date",
             "select coalesce(due, :day), case when id = 1 then :moment else created end from Account order by id",
+            "select year(max(due)), max(created) + 1 day, (max(due) - min(due)) by day, min(created) + count(*) day "
+                    + "from Account",
+            "select extract(offset from signed) from Account",
+            "select id from Account group by id having max(due) < local datetime order by id",
+            "select (created - lag(created) over (order by id)) by day from Account order by id",
+            "select hour(expires + 100 year), created + 7000 year from Account where due < local date + 100 year "
+                    + "order by id",
             "select cast('2024-02-29' as LocalDate), cast('2024-02-29 10:00:00' as LocalDateTime) + 1 year");
     static final List<String> UPDATES = List.of(
             "insert into Account(id, due, created, reserved) select 50, date 2020-01-02, :moment, :amount",
             "update Account set created = created + :n day, due = due - 1 month, opens = opens + 5 hour",
             "update Account set reserved = greatest(reserved / 4, :amount) where balance - reserved >= :amount",
             "update Account set expires = instant, due = local date + 7 day where expires < current_timestamp");
-    static final List<String> REFUSED = List.of("select format(created as 'yyyy') from Account",
-            "select (created - seen) by month from Account");
+    /** These also run on a mixture of encodings. */
+    static final List<String> MIXED = List.of(
+            "select id from Account where (expires, id) < (instant - 1 minute, 2) order by id",
+            "select case due when date 2024-01-31 then 1 end, nullif(due, date 2024-01-31) from Account order by id",
+            "select id from Account order by coalesce(due, local date + 1 day), id");
+    /** Without the option, SQLite's dialect must give or store the same for times that are text. */
+    static final List<String> AS_RELEASED = List.of("select (seen - due) by month, (seen - created) by year",
+            "select function('date', current_date) in (current_date)",
+            "select function('date', current_date) between current_date and current_date",
+            "select abs(extract(epoch from current_timestamp) - extract(epoch from instant)) < 9",
+            "set created = created + 6 month", "set created = greatest(created, seen)",
+            "set due = nullif(due, :day)",
+            "set note = concat(year(due), '-', month(due), ' ', created)",
+            "set whole = whole / 2", "set whole = extract(epoch from created)",
+            "set whole = (seen - created) by hour", "select whole / 2");
 
     static SessionFactory reference;
     static SessionFactory ours;
@@ -86,6 +110,11 @@ public class Expressions {
         LocalDateTime created;
         Timestamp seen;
         Instant expires;
+        BigInteger whole;
+        String note;
+        Duration term = Duration.ofMinutes(90);
+        @TimeZoneStorage(TimeZoneStorageType.COLUMN)
+        OffsetDateTime signed = OffsetDateTime.parse("2024-01-01T10:00+05:00");
     }
 
     public static void main(String[] arguments) {
@@ -99,13 +128,14 @@ public class Expressions {
         ours.inStatelessTransaction(session -> accounts.forEach(session::insert));
         QUERIES.forEach(Expressions::compare);
         compareCriteria();
-        for (String query : REFUSED) {
-            expect(run(ours, query).contains("UnsupportedOperationException"), query + " was not refused");
-        }
+        expect(run(ours, "select format(created as 'yyyy') from Account").contains("lacks"), "format() was accepted");
+        String term = "select (created + term) = (created + 90 minute) from Account where id = 1";
+        expect(run(ours, term).equals("[[true]]"), term + " gives " + run(ours, term)); // PostgreSQL's SQL overflows
         if (!hasOption) { // as DEFAULT CURRENT_TIMESTAMP and DEFAULT CURRENT_DATE store them
             execute("update Account set created = datetime(created / 1000, 'unixepoch'), due = '2024-01-31', "
                     + "expires = datetime(expires / 1000, 'unixepoch') where id = 1");
         }
+        MIXED.forEach(Expressions::compare);
         for (int i = Integer.parseInt(arguments[4]); i > 0; i--) {
             compare("select " + pick(amount(2), number(), "(" + moment(1) + " + 1 day)", "(" + day(1) + " - 1 week)",
                     "(opens + " + duration("hour", "minute") + ")") + " from Account order by id");
@@ -117,6 +147,9 @@ public class Expressions {
                     + "order by id");
         }
         checkStoredValues(hasOption);
+        if (!hasOption) {
+            compareWithStockDialect(arguments[1].replace("read_committed", "immediate"));
+        }
         System.exit(differences == 0 ? 0 : 1);
     }
 
@@ -275,6 +308,21 @@ public class Expressions {
             execute("update Account set expires = 4e12 where id = 2");
             String result = run(ours, "select id from Account where expires < instant - 1 day");
             expect(result.contains("stored as text"), "a time in milliseconds gives " + result);
+        }
+    }
+
+    /** Release 6 rendered expressions with the stock dialect. Opening it empties the table. */
+    static void compareWithStockDialect(String url) {
+        SessionFactory stock = open(url, "org.hibernate.community.dialect.SQLiteDialect");
+        for (String hql : AS_RELEASED) {
+            List<String> results = Stream.of(stock, ours).map(factory -> {
+                execute("replace into Account(id, due, created, seen, whole) "
+                        + "values(1, '2024-01-31', '2024-01-31 10:20:30', '2025-07-01 00:00:00', 7)");
+                return run(factory, hql.startsWith("set") ? "update Account " + hql : hql + " from Account")
+                        + ours.fromSession(session -> session.createNativeQuery(
+                                "select json_array(due, created, whole, note) from Account", String.class).list());
+            }).toList();
+            expect(results.get(0).equals(results.get(1)) && !results.get(0).contains("Exception"), hql + results);
         }
     }
 

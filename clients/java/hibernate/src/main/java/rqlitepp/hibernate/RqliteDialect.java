@@ -2,6 +2,7 @@ package rqlitepp.hibernate;
 
 import jakarta.persistence.Timeout;
 import java.sql.Types;
+import java.util.TimeZone;
 import org.hibernate.LockMode;
 import org.hibernate.LockOptions;
 import org.hibernate.Timeouts;
@@ -136,7 +137,7 @@ public class RqliteDialect extends SQLiteDialect {
             @Override
             protected <T extends JdbcOperation> SqlAstTranslator<T> buildTranslator(
                     SessionFactoryImplementor factory, Statement statement) {
-                return new RqliteTranslator<>(factory, statement, new Times(storesText));
+                return new RqliteTranslator<>(factory, statement, new Times(storesText, TimeZone.getDefault()));
             }
         };
     }

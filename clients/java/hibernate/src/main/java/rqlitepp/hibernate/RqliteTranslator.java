@@ -1,15 +1,19 @@
 package rqlitepp.hibernate;
 
+import java.math.BigInteger;
 import java.time.Duration;
 import java.util.List;
 import java.util.Objects;
+import java.util.Set;
 import java.util.function.Consumer;
 import java.util.function.UnaryOperator;
+import java.util.stream.Stream;
 import org.hibernate.Locking;
 import org.hibernate.community.dialect.SQLiteSqlAstTranslator;
 import org.hibernate.dialect.temptable.TemporaryTable;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.metamodel.mapping.JdbcMappingContainer;
+import org.hibernate.query.common.TemporalUnit;
 import org.hibernate.query.sqm.BinaryArithmeticOperator;
 import org.hibernate.query.sqm.ComparisonOperator;
 import org.hibernate.query.sqm.sql.internal.SqmParameterInterpretation;
@@ -18,17 +22,22 @@ import org.hibernate.sql.ast.tree.SqlAstNode;
 import org.hibernate.sql.ast.tree.Statement;
 import org.hibernate.sql.ast.tree.expression.Any;
 import org.hibernate.sql.ast.tree.expression.BinaryArithmeticExpression;
+import org.hibernate.sql.ast.tree.expression.CaseSearchedExpression;
 import org.hibernate.sql.ast.tree.expression.CaseSimpleExpression;
 import org.hibernate.sql.ast.tree.expression.ColumnReference;
+import org.hibernate.sql.ast.tree.expression.DurationUnit;
 import org.hibernate.sql.ast.tree.expression.Every;
 import org.hibernate.sql.ast.tree.expression.Expression;
+import org.hibernate.sql.ast.tree.expression.ExtractUnit;
 import org.hibernate.sql.ast.tree.expression.Format;
 import org.hibernate.sql.ast.tree.expression.FunctionExpression;
 import org.hibernate.sql.ast.tree.expression.JdbcParameter;
 import org.hibernate.sql.ast.tree.expression.Literal;
 import org.hibernate.sql.ast.tree.expression.Over;
 import org.hibernate.sql.ast.tree.expression.SelfRenderingExpression;
+import org.hibernate.sql.ast.tree.expression.SqlTuple;
 import org.hibernate.sql.ast.tree.predicate.BetweenPredicate;
+import org.hibernate.sql.ast.tree.predicate.ComparisonPredicate;
 import org.hibernate.sql.ast.tree.predicate.InListPredicate;
 import org.hibernate.sql.ast.tree.predicate.InSubQueryPredicate;
 import org.hibernate.sql.ast.tree.select.QueryPart;
@@ -47,6 +56,10 @@ import org.hibernate.type.descriptor.jdbc.JdbcType;
 final class RqliteTranslator<T extends JdbcOperation> extends SQLiteSqlAstTranslator<T> {
     /** What happens to a value. A stored one is rendered as in earlier releases, unless that gave a wrong result. */
     private enum Use { STORED, RETURNED, COMPARED }
+
+    /** SQLite's dialect extracts and subtracts these wrongly even if a time is text. */
+    private static final Set<TemporalUnit> FAULTY_UNITS =
+            Set.of(TemporalUnit.DAY, TemporalUnit.DAY_OF_MONTH, TemporalUnit.WEEK, TemporalUnit.QUARTER);
 
     private final Times times;
     private Use use;
@@ -105,6 +118,11 @@ final class RqliteTranslator<T extends JdbcOperation> extends SQLiteSqlAstTransl
 
     private void compared(SqlAstNode node) {
         as(Use.COMPARED, node).accept(this);
+    }
+
+    /** If a time is compared with an operand of an unknown type, that comes from SQLite's functions, and is text. */
+    private void compareOthers(Stream<Expression> operands, SqlAstNode test) {
+        as(operands.anyMatch(Times::isCalculated) ? Use.STORED : Use.COMPARED, test).accept(this);
     }
 
     /** The driver binds a decimal as text, which only a numeric column converts. Any text exceeds any number. */
@@ -170,10 +188,19 @@ final class RqliteTranslator<T extends JdbcOperation> extends SQLiteSqlAstTransl
                     List.of(swaps ? left : right));
         } else if (isEquality && isDecimal(left) && isBound(right)) {
             visitInListPredicate(new InListPredicate(left, List.of(right), operator != ComparisonOperator.EQUAL, null));
-        } else { // an operand of an unknown type comes from SQLite's functions, which give times as text
-            as(Times.isCalculated(left) || Times.isCalculated(right) ? Use.STORED : Use.COMPARED,
-                    walker -> super.renderComparison(left, operator, right)).accept(this);
+        } else if (left instanceof SqlTuple first && right instanceof SqlTuple second && Stream.of(first, second)
+                .flatMap(row -> row.getExpressions().stream()).anyMatch(Times::isCalculated)) {
+            compared(new Sql("(?1)" + operator.sqlText() + "(?2)", Sql.list(keys(first.getExpressions())),
+                    Sql.list(keys(second.getExpressions()))));
+        } else {
+            compareOthers(Stream.of(left, right), walker -> super.renderComparison(left, operator, right));
         }
+    }
+
+    /** The values in a form that sorts correctly, whatever their encoding. */
+    private List<SqlAstNode> keys(List<? extends SqlAstNode> values) {
+        return values.stream().map(each -> as(Use.COMPARED, Times.kind(each) != null ? times.micros(each, false)
+                : isDecimal(each) ? new Sql("cast(?1 as numeric)", each) : each)).toList();
     }
 
     /** For ANY, and with a negated operator for ALL. SQLite's dialect swaps the operands, and lets NULL satisfy ALL. */
@@ -186,7 +213,8 @@ final class RqliteTranslator<T extends JdbcOperation> extends SQLiteSqlAstTransl
     @Override
     public void visitBetweenPredicate(BetweenPredicate test) {
         if (Times.kind(test.getExpression()) == null) {
-            compared(walker -> super.visitBetweenPredicate(test));
+            compareOthers(Stream.of(test.getLowerBound(), test.getUpperBound()),
+                    walker -> super.visitBetweenPredicate(test));
         } else {
             compareTimes(test.getExpression(), (test.isNegated() ? " not" : "") + " between ?3 and ?4",
                     List.of(test.getLowerBound(), test.getUpperBound()));
@@ -207,7 +235,7 @@ final class RqliteTranslator<T extends JdbcOperation> extends SQLiteSqlAstTransl
             Sql list = Sql.list(items);
             compared(new Sql("?1" + operator, left, new Sql("?1,?2", as(Use.RETURNED, list), list)));
         } else {
-            compared(walker -> super.visitInListPredicate(test));
+            compareOthers(items.stream(), walker -> super.visitInListPredicate(test));
         }
     }
 
@@ -218,9 +246,16 @@ final class RqliteTranslator<T extends JdbcOperation> extends SQLiteSqlAstTransl
 
     @Override
     protected void visitAnsiCaseSimpleExpression(CaseSimpleExpression node, Consumer<Expression> result) {
-        Use outer = use;
-        compared(walker -> super.visitAnsiCaseSimpleExpression(node,
-                value -> as(outer, inner -> result.accept(value)).accept(this)));
+        Expression value = node.getFixture();
+        if (Times.kind(value) == null && !isDecimal(value)) {
+            super.visitAnsiCaseSimpleExpression(node, result);
+            return;
+        }
+        var searched = new CaseSearchedExpression(node.getExpressionType());
+        node.getWhenFragments().forEach(each -> searched.when(
+                new ComparisonPredicate(value, ComparisonOperator.EQUAL, each.getCheckValue()), each.getResult()));
+        searched.otherwise(node.getOtherwise());
+        visitAnsiCaseSearchedExpression(searched, result);
     }
 
     /**
@@ -279,14 +314,22 @@ final class RqliteTranslator<T extends JdbcOperation> extends SQLiteSqlAstTransl
     private SqlAstNode correct(FunctionExpression call) {
         List<? extends SqlAstNode> arguments = call.getArguments();
         String name = call.getFunctionName();
-        if (Times.isCalculated(call)) {
+        boolean needsKeys = Times.kind(call) != null || isDecimal(call);
+        if (name.matches("min|max") && arguments.size() > 1 && keepsStoredValue()) {
+            return needsKeys ? chosen(name, arguments) : null;
+        } else if (Times.isCalculated(call)) {
             return keepsStoredValue() ? times.encodeForStorage(call) : times.encode(call);
         } else if (arguments.stream().anyMatch(Format.class::isInstance)) {
             throw new UnsupportedOperationException("rqlite++ lacks format(); use extract()");
         }
         return switch (name) {
-            case "extract" -> times.extract(arguments);
-            case "timestampdiff" -> times.difference(arguments);
+            case "extract" -> arguments.get(0) instanceof ExtractUnit field // or it is the column of an offset
+                    ? field(call, field.getUnit() == TemporalUnit.SECOND || FAULTY_UNITS.contains(field.getUnit()),
+                            times.extract(arguments)) : null;
+            case "timestampdiff" -> field(call, FAULTY_UNITS.contains(((DurationUnit) arguments.get(0)).getUnit()),
+                    times.difference(arguments));
+            case "coalesce" -> keepsStoredValue() || arguments.stream().noneMatch(Times::isCalculated) ? null
+                    : new Sql("coalesce(?1)", Sql.list(arguments.stream().map(times::encode).toList()));
             case "cast" -> cast(call, arguments.get(0));
             case "concat" -> arguments.stream().noneMatch(each -> Times.kind(each) != null) ? null
                     : arguments.stream().map(each -> Times.kind(each) == null ? each : asText(each))
@@ -296,14 +339,38 @@ final class RqliteTranslator<T extends JdbcOperation> extends SQLiteSqlAstTransl
             // The nearest double of a half, such as 4.005, can be just below it.
             case "round" -> isDecimal(arguments.get(0)) && arguments.size() == 2 && !keepsStoredValue()
                     ? new Sql("round(?1*1.0000000000000004,?2)", arguments.get(0), arguments.get(1)) : null;
-            case "min", "max" -> as(Use.COMPARED,
-                    arguments.size() > 1 && !keepsStoredValue() ? Sql.extreme(name, arguments) : asIs(call));
-            case "nullif" -> as(Use.COMPARED, asIs(call));
+            case "min", "max" -> as(Use.COMPARED, arguments.size() > 1 ? Sql.extreme(name, arguments) : asIs(call));
+            case "nullif" -> !needsKeys ? null : new Sql("iif(?1,null,?2)", new ComparisonPredicate(
+                    (Expression) arguments.get(0), ComparisonOperator.EQUAL, (Expression) arguments.get(1)),
+                    arguments.get(0));
             // SQLite's own functions need the clock as text.
             case "date", "time", "datetime", "julianday", "unixepoch", "strftime", "timediff", "sql" ->
                 as(Use.STORED, asIs(call));
             default -> null;
         };
+    }
+
+    /** The least or the greatest value, in its own encoding. */
+    private Sql chosen(String name, List<? extends SqlAstNode> values) {
+        List<SqlAstNode> keys = keys(values);
+        Sql branches = new Sql("");
+        for (int i = 0; i < keys.size(); i++) {
+            branches = new Sql("?1 when ?2 then ?3", branches, keys.get(i), values.get(i));
+        }
+        return new Sql("case " + name + "(?1)?2 end", Sql.list(keys), branches);
+    }
+
+    /** A field or a difference of times. If it is stored, it comes from SQLite's dialect wherever that can give it. */
+    private SqlAstNode field(FunctionExpression call, boolean isFaulty, Sql exact) {
+        if (!keepsStoredValue()) {
+            return exact;
+        }
+        Sql decoded = SqlTypes.isIntegral(type(call, true)) ? new Sql("cast(?1 as integer)", exact) : exact;
+        SqlAstNode result = asIs(call);
+        for (SqlAstNode time : call.getArguments().subList(1, call.getArguments().size())) {
+            result = Times.ifText(time, result, decoded);
+        }
+        return isFaulty ? decoded : result;
     }
 
     /** To a type that is not a time. PostgreSQL rounds a decimal to an integer. */
@@ -316,7 +383,7 @@ final class RqliteTranslator<T extends JdbcOperation> extends SQLiteSqlAstTransl
     }
 
     private Sql asText(SqlAstNode time) {
-        return keepsStoredValue() && Times.isCalculated(time) ? times.seconds(time, true) : times.text(time, true);
+        return keepsStoredValue() ? Times.ifText(time, time, times.text(time, true)) : times.text(time, true);
     }
 
     /**
@@ -341,9 +408,11 @@ final class RqliteTranslator<T extends JdbcOperation> extends SQLiteSqlAstTransl
         }
     }
 
+    /** The quotient of a BigInteger stays whole, or it could not be read. */
     private static boolean isDecimalArithmetic(SqlAstNode node) {
         return node instanceof BinaryArithmeticExpression operation && isDecimal(node)
-                && operation.getOperator() != BinaryArithmeticOperator.MODULO;
+                && operation.getOperator() != BinaryArithmeticOperator.MODULO && operation.getExpressionType()
+                        .getSingleJdbcMapping().getJavaTypeDescriptor().getJavaTypeClass() != BigInteger.class;
     }
 
     private static boolean isDecimalSum(SqlAstNode node) {

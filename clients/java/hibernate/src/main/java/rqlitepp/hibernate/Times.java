@@ -1,12 +1,19 @@
 package rqlitepp.hibernate;
 
-import java.time.Instant;
-import java.time.ZoneId;
+import java.time.LocalDateTime;
+import java.time.MonthDay;
+import java.time.ZoneOffset;
 import java.time.zone.ZoneOffsetTransition;
+import java.time.zone.ZoneOffsetTransitionRule;
 import java.time.zone.ZoneRules;
+import java.util.Comparator;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.TimeZone;
+import java.util.TreeMap;
+import java.util.stream.IntStream;
+import java.util.stream.LongStream;
 import org.hibernate.query.common.TemporalUnit;
 import org.hibernate.sql.ast.tree.SqlAstNode;
 import org.hibernate.sql.ast.tree.expression.DurationUnit;
@@ -21,15 +28,12 @@ import org.hibernate.type.SqlTypes;
  * @param storesText whether the driver has compatibility=postgresql. Otherwise it stores milliseconds, but a column
  *     can also hold the text of CURRENT_TIMESTAMP.
  */
-record Times(boolean storesText) {
+record Times(boolean storesText, TimeZone zone) {
     private static final Set<String> CLOCKS = Set.of("current_date", "current_time", "current_timestamp", "local_date",
             "local_time", "local_datetime", "offset_datetime", "instant");
     private static final Set<String> OPERATIONS = Set.of("timestampadd", "cast", "min", "max");
     private static final long DAY = 86_400_000_000L;
     private static final long YEAR_1900 = -2_208_988_800L;
-    private static final long YEAR_2100 = 4_102_444_800L;
-    /** A column with TEXT affinity also holds milliseconds as text. */
-    private static final String IF_TEXT = "iif(?1 glob '[0-9]*[-:]*',?2,?3)";
 
     enum Kind { DATE, TIME, TIMESTAMP }
 
@@ -58,17 +62,26 @@ record Times(boolean storesText) {
         return storesText ? text(time, kind(time) != Kind.TIMESTAMP) : new Sql("(?1/1000)", micros(time, false));
     }
 
-    /** For a column, without the option: the clock gives text in whole seconds, and an operation keeps the encoding. */
+    /**
+     * For a column, without the option: the clock gives text in whole seconds, and an operation keeps the encoding.
+     * As in Release 6, a timestamp that is text has days of 24 hours.
+     */
     Sql encodeForStorage(SqlAstNode time) {
+        Times scale = kind(time) == Kind.TIMESTAMP ? new Times(false, TimeZone.getTimeZone("UTC")) : this;
         SqlAstNode source = time;
         while (isCalculated(source)) {
             FunctionExpression call = (FunctionExpression) source;
             if (call.getArguments().isEmpty()) {
-                return seconds(time, kind(time) != Kind.TIMESTAMP);
+                return scale.seconds(time, true);
             }
             source = call.getArguments().get(call.getFunctionName().equals("timestampadd") ? 2 : 0);
         }
-        return new Sql(IF_TEXT, source, seconds(time, kind(time) != Kind.TIMESTAMP), encode(time));
+        return ifText(source, scale.seconds(time, true), encode(time));
+    }
+
+    /** A column with TEXT affinity also holds milliseconds as text. */
+    static Sql ifText(SqlAstNode time, SqlAstNode then, SqlAstNode otherwise) {
+        return new Sql("iif(?1 glob '[0-9]*[-:]*',?2,?3)", time, then, otherwise);
     }
 
     /** With a fraction, but without trailing zeros. */
@@ -78,7 +91,7 @@ record Times(boolean storesText) {
                         remainder(micros(time, isLocal), 1_000_000));
     }
 
-    Sql seconds(SqlAstNode time, boolean isLocal) {
+    private Sql seconds(SqlAstNode time, boolean isLocal) {
         return format(kind(time) == Kind.DATE ? "%F" : kind(time) == Kind.TIME ? "%T" : "%F %T", micros(time, isLocal));
     }
 
@@ -105,17 +118,20 @@ record Times(boolean storesText) {
     }
 
     private Sql decode(SqlAstNode time, boolean isLocal) {
-        Sql number = convert(new Sql("(?1*1000)", time), false, isLocal);
+        Sql number = new Sql("(?1*1000)", time);
         if (!storesText && RqliteTranslator.isBoundAsNumber(time)) {
-            return number;
+            return convert(number, false, isLocal);
         }
         Sql parsed = new Sql("(unixepoch(?1)*1000000+cast(round(('0'||substr(?1,instr(?1||'.','.')))*1e6) as integer))",
                 time);
+        Sql text = kind(time) == Kind.TIME ? remainder(parsed, DAY) : parsed;
         boolean isTextLocal = kind(time) != Kind.TIMESTAMP
                 || !storesText && RqliteTranslator.type(time, false) == SqlTypes.LOCAL_DATE_TIME;
-        Sql text = convert(kind(time) == Kind.TIME ? remainder(parsed, DAY) : parsed, isTextLocal, isLocal);
-        return new Sql(IF_TEXT, time, text, !storesText ? number : new Sql(
-                "iif(?1 is null,null,raise_error('compatibility=postgresql needs times stored as text'))", time));
+        Sql error = new Sql("iif(?1 is null,null,raise_error('compatibility=postgresql needs times stored as text'))",
+                time);
+        return storesText || !isTextLocal
+                ? convert(ifText(time, text, storesText ? error : number), isTextLocal, isLocal)
+                : ifText(time, convert(text, true, isLocal), convert(number, false, isLocal));
     }
 
     private static Sql add(Sql time, SqlAstNode amount, TemporalUnit unit) {
@@ -125,12 +141,17 @@ record Times(boolean storesText) {
             case MONTH -> 1;
             default -> 0;
         };
-        return months == 0 ? new Sql("(?1+cast(round((?2)*" + length(unit) + ") as integer))", time, amount)
+        // Hibernate names the unit SECOND for an attribute that is a Duration, although its column has nanoseconds.
+        TemporalUnit stored = RqliteTranslator.type(amount, false) == SqlTypes.DURATION ? TemporalUnit.NATIVE : unit;
+        return months == 0 ? new Sql("(?1+cast(round((?2)*" + length(stored) + ") as integer))", time, amount)
                 : new Sql("(unixepoch(?1,((?2)*" + months + ")||' months','floor')*1000000+?3)", format("%F", time),
                         amount, remainder(time, DAY));
     }
 
-    /** For the arguments of timestampdiff(). As on PostgreSQL, units below a day have a fraction. */
+    /**
+     * For the arguments of timestampdiff(). As on PostgreSQL, units below a day have a fraction, and two dates give an
+     * age. Other years and all months are counted on the calendar, as in Release 6, because PostgreSQL drops them.
+     */
     Sql difference(List<? extends SqlAstNode> arguments) {
         TemporalUnit unit = ((DurationUnit) arguments.get(0)).getUnit();
         boolean isLocal = !isInstant(arguments.get(1)) && !isInstant(arguments.get(2));
@@ -138,6 +159,9 @@ record Times(boolean storesText) {
         Sql to = micros(arguments.get(2), isLocal);
         if (unit == TemporalUnit.YEAR && kind(arguments.get(1)) == Kind.DATE && kind(arguments.get(2)) == Kind.DATE) {
             return new Sql("((?2-?1)/10000)", format("%Y%m%d", from), format("%Y%m%d", to));
+        } else if (unit == TemporalUnit.YEAR || unit == TemporalUnit.MONTH) {
+            return new Sql(unit == TemporalUnit.YEAR ? "(?2-?1)" : "((?2-?1)*12+?4-?3)", format("%Y", from),
+                    format("%Y", to), format("%m", from), format("%m", to));
         }
         return new Sql("((?2-?1)" + (length(unit) < 1 ? "*1000" : "/" + (long) length(unit))
                 + (unit.isDateUnit() || length(unit) < 1 ? ")" : ".0)"), from, to);
@@ -146,7 +170,10 @@ record Times(boolean storesText) {
     /** For the arguments of extract(). */
     Sql extract(List<? extends SqlAstNode> arguments) {
         TemporalUnit unit = ((ExtractUnit) arguments.get(0)).getUnit();
-        Sql time = micros(arguments.get(1), unit != TemporalUnit.EPOCH || !isInstant(arguments.get(1)));
+        boolean isUnixTime = isInstant(arguments.get(1)) || !storesText // as in Release 6
+                && arguments.get(1) instanceof FunctionExpression call
+                && call.getFunctionName().equals("current_timestamp");
+        Sql time = micros(arguments.get(1), unit != TemporalUnit.EPOCH || !isUnixTime);
         return switch (unit) {
             case EPOCH -> new Sql("(?1/1e6)", time);
             case SECOND -> new Sql("(?1/1e6)", remainder(time, 60_000_000));
@@ -189,30 +216,58 @@ record Times(boolean storesText) {
     }
 
     /**
-     * The server knows no zones, so the SQL lists each offset with the time at which it ends. The offsets come from
-     * TimeZone, as those of java.sql.Timestamp do, and it has no rules before 1900. The error is that about an
-     * invalid JSON path, because a node of Release 5 lacks raise_error().
+     * The server knows no zones, and a subquery could not take an aggregate or a window function. So time is divided
+     * into periods that have at most one transition, and a string has a letter for the offset before each period. A
+     * time after its period's transition is shifted into the next period. The offsets come from TimeZone, as those of
+     * java.sql.Timestamp do, and it has no rules before 1900. After the last period, the yearly rules apply.
      */
-    private static Sql convert(Sql micros, boolean isLocal, boolean toLocal) {
-        TimeZone zone = TimeZone.getDefault();
-        ZoneRules rules = ZoneId.systemDefault().getRules();
+    private Sql convert(Sql micros, boolean isLocal, boolean toLocal) {
+        ZoneRules rules = zone.toZoneId().getRules();
         String sign = toLocal ? "+" : "-";
         if (isLocal == toLocal) {
             return micros;
         } else if (rules.isFixedOffset()) {
             return new Sql("(?1" + sign + "(" + zone.getRawOffset() * 1000L + "))", micros);
         }
-        StringBuilder periods = new StringBuilder();
-        long end = YEAR_1900;
-        while (end < YEAR_2100) {
-            periods.append('(').append(end + (isLocal ? zone.getOffset(end * 1000) / 1000 : 0)).append("e6,")
-                    .append(zone.getOffset(end * 1000 - 1) / 1000).append("),");
-            ZoneOffsetTransition next = rules.nextTransition(Instant.ofEpochSecond(end));
-            end = next == null ? Long.MAX_VALUE : next.toEpochSecond();
+        long period = 90 * 86_400;
+        long origin = YEAR_1900 - 2 * period;
+        var offsets = new TreeMap<Long, Integer>(Map.of(-1L, zone.getOffset(origin * 1000) / 1000)); // since origin
+        LongStream listed = rules.getTransitions().stream().mapToLong(ZoneOffsetTransition::toEpochSecond);
+        for (long time : LongStream.concat(LongStream.of(YEAR_1900), listed.filter(t -> t > YEAR_1900)).toArray()) {
+            int offset = zone.getOffset(time * 1000) / 1000;
+            long start = time + (isLocal ? offset : 0) - origin;
+            period = Math.min(period, start - offsets.lastKey());
+            offsets.put(start, offset);
         }
-        return new Sql("(?1" + sign + "1000000*(select ifnull(column2,?2) from (values" + periods
-                + "(9e18,?3)) where ?1<column1 limit 1))", micros,
-                new Sql("json_extract('{}','a local time after 2099 needs a JVM whose zone has a fixed offset')"),
-                new Sql(end == Long.MAX_VALUE ? "" + zone.getRawOffset() / 1000 : "null"));
+        List<Integer> distinct = offsets.values().stream().distinct().toList();
+        StringBuilder letters = new StringBuilder();
+        for (long start = 0; start <= offsets.lastKey(); start += period) {
+            letters.append((char) ('a' + distinct.indexOf(offsets.lowerEntry(start).getValue())));
+        }
+        StringBuilder shifts = new StringBuilder();
+        for (long start : offsets.tailMap(0L).keySet()) {
+            shifts.append(" when ").append(start / period).append(" then ").append(period - start % period);
+        }
+        StringBuilder meanings = new StringBuilder();
+        distinct.forEach(each -> meanings.append(" when '" + (char) ('a' + distinct.indexOf(each)) + "' then " + each));
+        List<ZoneOffsetTransitionRule> yearly = rules.getTransitionRules();
+        Sql later = yearly.isEmpty() ? new Sql("" + offsets.lastEntry().getValue())
+                : new Sql("iif((?1)=(?2)," + yearly.get(0).getOffsetBefore().getTotalSeconds() + ","
+                        + yearly.get(0).getOffsetAfter().getTotalSeconds() + ")",
+                        hasPassed(yearly.get(0), micros, isLocal), hasPassed(yearly.get(1), micros, isLocal));
+        return new Sql("(?1" + sign + "1000000*case substr('" + letters + "',1+(?2+case ?2/" + period + shifts
+                + " else 0 end)/" + period + ",1)" + meanings + " when '' then ?3 end)", micros,
+                new Sql("max(0,cast(?1+" + -origin * 1_000_000 + " as integer)/1000000)", micros), later);
+    }
+
+    /** Whether the rule's weekday has occurred since the rule's earliest date. In December, it is false again. */
+    private static Sql hasPassed(ZoneOffsetTransitionRule rule, Sql micros, boolean isLocal) {
+        LocalDateTime earliest = IntStream.range(2001, 2029).mapToObj(rule::createTransition)
+                .map(each -> isLocal ? each.getDateTimeAfter()
+                        : LocalDateTime.ofInstant(each.getInstant(), ZoneOffset.UTC))
+                .min(Comparator.comparing(MonthDay::from)).orElseThrow();
+        return new Sql("strftime('--%m-%d',?1/1000000-" + earliest.toLocalTime().toSecondOfDay()
+                + ",'unixepoch','-6 days','weekday " + earliest.getDayOfWeek().getValue() % 7 + "') between '"
+                + MonthDay.from(earliest) + "' and '--12'", micros);
     }
 }
