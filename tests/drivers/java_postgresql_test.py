@@ -4,14 +4,17 @@
 RQ_COMMIT_SEED is the seed of the random statements, and RQ_ROUNDS multiplies their number.
 """
 
+import base64
 import contextlib
 import functools
+import json
 import os
 import re
 import socket
 import sqlite3
 import subprocess
 import sys
+import tempfile
 import urllib.request
 from pathlib import Path
 
@@ -63,6 +66,19 @@ def test_other_encodings_limits_and_the_conversion_of_the_manual() -> None:
     conversion = "".join(re.findall(r"```sql\n(.*?)```", section.partition("\n#")[0], re.S))
     with Cluster(1, ["-tx-timeout", "1h"]) as cluster:
         run("CompatibilityTest", cluster.start(), "rules", conversion)
+
+
+def test_a_user_with_table_grants_needs_no_other_table() -> None:
+    users = [
+        {"username": "*", "perms": ["status", "ready", "read@main:sales"]},
+        {"username": "owner", "password": "secret", "perms": ["execute"]},
+    ]
+    owner = {"Authorization": "Basic " + base64.b64encode(b"owner:secret").decode()}
+    with tempfile.NamedTemporaryFile("w") as file, Cluster(1, ["-auth", file.name]) as cluster:
+        print(json.dumps(users), file=file, flush=True)
+        tables = ["CREATE TABLE sales(at TIMESTAMP)", "CREATE TABLE orders(at TIMESTAMP)"]
+        assert cluster.start().leader().request("POST", "/db/execute", tables, headers=owner)[0] == 200
+        run("CompatibilityTest", cluster, "grants")
 
 
 def test_imported_values_are_those_that_pgjdbc_reads() -> None:

@@ -34,6 +34,10 @@ public final class CompatibilityTest {
             if (arguments[2].equals("imported")) {
                 imported(db, judge);
                 return;
+            } else if (arguments[2].equals("grants")) { // an alias has the name of a table without a grant
+                assert run(db, "SELECT count(*) AS orders FROM sales WHERE at < CURRENT_TIMESTAMP").equals("0");
+                fails(db, "permission denied", "SELECT 1 FROM orders WHERE at < CURRENT_TIMESTAMP");
+                return;
             }
             conversion(db, plain, arguments[3]);
             lateWriter(db, plain);
@@ -50,7 +54,7 @@ public final class CompatibilityTest {
     private static void conversion(Connection db, Connection plain, String manual) throws SQLException {
         run(plain, "CREATE TABLE login(expires TIMESTAMP, day DATE, clock TIME); CREATE INDEX i ON login(expires)");
         List<Object[]> rows = new ArrayList<>();
-        for (String text : List.of("2100-07-01 00:00:00", "1969-12-31 23:59:59.999", "2024-01-15 10:20:30.25")) {
+        for (String text : List.of("2100-07-01 00:00:00", "1969-12-31 23:59:59.999", "1947-06-01 10:20:30.25")) {
             Timestamp stamp = Timestamp.valueOf(text);
             LocalDateTime local = stamp.toLocalDateTime();
             Time time = new Time(Timestamp.valueOf("1970-01-01" + text.substring(10)).getTime());
@@ -74,7 +78,9 @@ public final class CompatibilityTest {
                 }
             }
         }
+        run(plain, "INSERT INTO login VALUES(NULL, 'today', 'noon')");
         run(db, manual + manual);
+        assert run(db, "DELETE FROM login WHERE day = 'today' AND clock = 'noon'").equals("1");
         for (int i = 0; i < rows.size(); i++) {
             String same = "SELECT count(*) FROM login WHERE expires IS ? AND day IS ? AND clock IS ? AND rowid = ";
             assert run(db, same + (i + 1), rows.get(i)).equals("1") : i;
@@ -151,6 +157,9 @@ public final class CompatibilityTest {
         assert run(db, "SELECT s.*, count(*) FROM s WHERE (at, id) < (?, ?)", epoch, TENTH.add(BigDecimal.ONE))
                 .equals("1 0.2 1970-01-01 00:00:00 1 1");
         assert run(db, "SELECT sum(DISTINCT v) + ?, avg(v) FROM s", TENTH).equals("0.3 0.2");
+        assert run(db, "SELECT 1 NOT BETWEEN 1 AND at = ?1, 1 IS NOT at = ?1, 1 IS DISTINCT FROM at = ?1, "
+                + "?1 IN (at, NULL), ?1 IN (), id IN (1) * ?2 FROM s WHERE id = 1", epoch, TENTH)
+                .equals("0 0 0 1 0 0.1");
         fails(db, "nested calls", "SELECT " + "abs(1 + ".repeat(20) + "?" + ")".repeat(20), TENTH);
         fails(db, "incomplete input", "SELECT (CURRENT_DATE");
         fails(db, "syntax error", "DELETE FROM s WHERE at < CURRENT_TIMESTAMP) AND id = 5");

@@ -67,14 +67,15 @@ final class Compatibility {
         }
         Rows columns = query(deadline, TIME_COLUMNS,
                 names.stream().map(Values::quote).collect(Collectors.joining(",", "[", "]")));
-        for (int i = 0; i < columns.size(); i++) {
+        for (int i = 0; columns != null && i < columns.size(); i++) {
             String table = (String) columns.get(i)[0];
             String column = (String) columns.get(i)[1];
             String search = "SELECT 1 FROM (SELECT " + Sql.quote(column) + " AS v FROM " + Sql.quote(table)
                     + " NOT INDEXED LIMIT " + ROWS_EXAMINED + ") WHERE v NOT NULL AND v NOT REGEXP ? LIMIT 1";
             String name = columns.get(i)[2].equals(1L) ? column.toLowerCase(Locale.ROOT) : null; // or it is ambiguous
             String pattern = compared.getOrDefault(name, CompatibleValues.READABLE.pattern());
-            if (query(deadline, search, "^(" + pattern + ")$").size() > 0) {
+            Rows others = query(deadline, search, "^(" + pattern + ")$");
+            if (others != null && others.size() > 0) {
                 throw new SQLDataException(table + "." + column + " has times of another kind or encoding than this "
                         + "statement needs with compatibility=postgresql" + CompatibleValues.ADVICE, "22007");
             }
@@ -82,7 +83,7 @@ final class Compatibility {
         names.forEach(name -> examined.put(name + use, true));
     }
 
-    /** It does not begin a transaction. */
+    /** It does not begin a transaction. Null if the user has no grant for a table, whose name may be an alias. */
     private Rows query(Deadline deadline, String text, String parameter) throws SQLException {
         Sql sql = Sql.split(text).get(0);
         String body = "[[" + sql.json() + "," + Values.toJson(parameter) + "]]";
@@ -90,6 +91,9 @@ final class Compatibility {
         try {
             reply.check();
         } catch (Failure e) {
+            if (e.name.equals("SQLITE_PERM")) {
+                return null;
+            }
             throw e.toSqlException();
         }
         return reply.last().takeRows();

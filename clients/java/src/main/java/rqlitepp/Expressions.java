@@ -25,7 +25,7 @@ import java.util.stream.Collectors;
  * <pre>
  * T D C  a timestamp, a date, a time of day     a  an amount         s  sum() or avg()    n  any other operand
  * + *    additive and multiplicative operators  =  comparison or IN  B  BETWEEN           &amp;  AND
- * k      what any expression can follow         S  what an assignment follows             e  END
+ * k      what any expression can follow         S  the same, but not a comparison         e  END
  * x      what binds its neighbors in another way
  * </pre>
  */
@@ -35,7 +35,7 @@ final class Expressions {
     private static final Pattern ARITHMETIC =
             Pattern.compile("(?<=^|[kS=B&])(\\+?[nas](?:[+*]\\+?[nas])++|s)(?![x+*])");
     private static final Pattern COMPARISON =
-            Pattern.compile("(?<=^|[k&])[nasTDC](k?=|k?B[nasTDC]&)[nasTDC](?![x+*=])");
+            Pattern.compile("(?<=^|[k&])(?<!B[^&]{1,20}&)[nasTDC](k?=|k?B[nasTDC]&)[nasTDC](?![x+*=])");
     private static final Pattern TIME_ARITHMETIC = Pattern.compile("[TDC][+*]|[+*][TDC]");
     private static final int CHARACTERS_MAX = 500_000;
     private static final String CLOCK = " rtrim(rtrim(strftime('%s%%H:%%M:%%f', %s), '0'), '.')";
@@ -105,7 +105,7 @@ final class Expressions {
                 closing = space + word;
             } else {
                 add(parts, previous, word, word.equals("(") ? readGroup(previous, space + word)
-                        : single(space, previous.equals(".") ? "" : word, assigns));
+                        : single(space, previous, word, assigns));
             }
             previous = word;
         }
@@ -118,6 +118,9 @@ final class Expressions {
         String text = opening + join(parts, Part::text) + closing;
         if (text.length() > CHARACTERS_MAX + 100L * sql.length()) { // each call multiplies the copies
             throw refusal("arithmetic in so many nested calls", "calculate a part of it in a subquery in FROM");
+        }
+        if (head.equals("IN") && !isTime) { // a list is no operand
+            return new Part('x', text);
         }
         return parts.size() != 1 || isTime ? new Part(isTime ? kinds.charAt(0) : 'n', text)
                 : new Part('n', text, opening + parts.get(0).plain() + closing, "(" + parts.get(0).size() + ")");
@@ -139,9 +142,9 @@ final class Expressions {
     }
 
     /** The current token. */
-    private Part single(String space, String word, boolean assigns) {
+    private Part single(String space, String previous, String word, boolean assigns) {
         String text = token.group();
-        char kind = switch (word) {
+        char kind = switch (previous.equals(".") ? "" : word) {
             case "CURRENT_TIMESTAMP" -> 'T';
             case "CURRENT_DATE" -> 'D';
             case "CURRENT_TIME" -> 'C';
@@ -152,8 +155,9 @@ final class Expressions {
             case "AND" -> '&';
             case "END" -> 'e';
             case "SET", "," -> assigns ? 'S' : 'k';
-            case "SELECT", "DISTINCT", "ALL", "FROM", "ON", "WHERE", "BY", "HAVING", "VALUES", "RETURNING", "CASE",
-                    "WHEN", "THEN", "ELSE", "OR", "NOT" -> 'k';
+            case "NOT", "FROM" -> previous.matches("IS|DISTINCT") ? 'S' : 'k';
+            case "SELECT", "DISTINCT", "ALL", "ON", "WHERE", "BY", "HAVING", "VALUES", "RETURNING", "CASE", "WHEN",
+                    "THEN", "ELSE", "OR" -> 'k';
             case "%", "|", "&", "~", "<<", ">>", "->", "->>", "COLLATE", "OVER", "FILTER" -> 'x';
             default -> 'n';
         };
