@@ -272,7 +272,7 @@ def shown(node, query):
 
 
 def test_values_without_a_converted_form_are_shown_as_stored():
-    milliseconds = [631152000000, 157766400000, 2**32, -(2**31) - 1, -631152000000, 253402300800000, 2**63 - 1]
+    milliseconds = [631152000000, -631152000000, 253402300800000, 2**63 - 1]
     columns = [
         ("DATE", [*map(str, milliseconds)], [*map(str, milliseconds)]),
         ("TIMESTAMP", ["1714558830250", "-2208988800000"], ["2024-05-01T10:20:30.25Z", "1900-01-01T00:00:00Z"]),
@@ -292,7 +292,8 @@ def test_values_without_a_converted_form_are_shown_as_stored():
 
 def test_only_a_script_takes_small_integers_for_seconds():
     with one_node() as node:
-        run(node, "CREATE TABLE t(v DATE)", "INSERT INTO t VALUES(1706670245), (1706400000)")
+        run(node, "CREATE TABLE t(v DATE)", "INSERT INTO t VALUES(1706670245), (1706400000), (253402300799)")
+        assert "9999-12-31T23:59:59Z" in run(node, "SELECT v FROM t WHERE rowid = 3")[0]
         assert "2024-01-28T00:00:00Z" in run(node, "SELECT v FROM t WHERE rowid = 2")[0]
         out, note = run(node, "SELECT v FROM t")
         assert "2024-01-31T03:04:05Z" in out and "column 'v' are shown as Unix seconds" in note, (out, note)

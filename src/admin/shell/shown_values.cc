@@ -16,12 +16,15 @@
 namespace rq::shell {
 namespace {
 
+// As in append_date(). Otherwise it can be seconds or milliseconds.
+bool has_known_unit(std::int64_t time) {
+  constexpr std::int64_t kSecondsMax = 1'000'000'000'000;
+  return time == 0 || time > kSecondsMax || time < -kSecondsMax;
+}
+
 std::optional<std::int64_t> integer_of(const Json& value) {
   return value.is(Json::Kind::Number) ? to_number<std::int64_t>(value.text()) : std::nullopt;
 }
-
-// As seconds, these are the years 1901 to 2106. As milliseconds, they are only the weeks around the start of 1970.
-bool fits_32_bits(std::int64_t integer) { return integer >= INT32_MIN && std::cmp_less_equal(integer, UINT32_MAX); }
 
 template <typename Stored>
 Json date_or(const Json& value, const Stored& stored) {
@@ -29,16 +32,14 @@ Json date_or(const Json& value, const Stored& stored) {
   return sql::append_date(text, stored) ? Json::string(text.substr(1, text.size() - 2)) : value;
 }
 
-Json shown_number(const Json& value, sql::Show show, bool has_seconds) {
-  constexpr std::int64_t kSecondsMax = 1'000'000'000'000;  // as in append_date()
+Json shown_number(const Json& value, sql::Show show, bool assumes_seconds) {
   const std::optional<std::int64_t> integer = integer_of(value);
   if (!integer) {
     const std::string text = exact_csv_field(value);
     return Json::number(text.ends_with(".0") ? text.substr(0, text.size() - 2) : text);
   }
   if (show == sql::Show::Boolean && *integer >= 0) return Json::boolean(*integer > 0);
-  const bool has_unit = has_seconds || *integer == 0 || *integer > kSecondsMax || *integer < -kSecondsMax;
-  return show == sql::Show::Date && has_unit ? date_or(value, *integer) : value;
+  return show == sql::Show::Date && (assumes_seconds || has_known_unit(*integer)) ? date_or(value, *integer) : value;
 }
 
 Json shown_blob(const Json& value, bool as_text, ValueForms forms) {
@@ -60,17 +61,16 @@ std::string convert_exact_values(Rows& rows, const Json& result, ValueForms form
     const sql::Show show = sql::show_of(rows.types[i]);
     for (std::vector<Json>& row : rows.values) {
       Json& value = row[i];
-      const std::int64_t time = show == sql::Show::Date ? integer_of(value).value_or(0) : 0;
-      const bool has_seconds = forms.assumes_seconds && time != 0 && fits_32_bits(time);
-      if (has_seconds && note.empty())
-        note = "small integers in column '" + rows.columns[i] +
-               "' are shown as Unix seconds. If they are milliseconds, use the mode csv-exact to see them as stored";
+      const bool is_ambiguous = !has_known_unit(integer_of(value).value_or(0));
       if (value.is(Json::Kind::Number))
-        value = shown_number(value, show, has_seconds);
+        value = shown_number(value, show, forms.assumes_seconds);
       else if (value.is(Json::Kind::Object))
         value = shown_blob(value, sql::is_text_like(rows.types[i]), forms);
       else if (show == sql::Show::Date && sql::is_date(value.text()))
         value = date_or(value, value.text());
+      if (is_ambiguous && value.is(Json::Kind::String) && note.empty())
+        note = "integers in column '" + rows.columns[i] +
+               "' are shown as Unix seconds. If they are milliseconds, use the mode csv-exact to see them as stored";
     }
   }
   return note;

@@ -11,7 +11,7 @@ namespace rq::shell {
 
 struct ValueForms {
   bool blob_array = false;
-  bool assumes_seconds = false;  // for integers of 32 bits in a date column, which could also be milliseconds
+  bool assumes_seconds = false;  // for smaller integers in a date column, which could also be milliseconds
 };
 
 // `rows` are those of `result`. Values that a server has already converted do not change. Returns a note about what was
