@@ -257,6 +257,7 @@ def test_a_user_who_may_not_list_databases_is_told_the_name():
             code, out, err = shell(node, "-u", user, "-e", ".backup b.db")
             assert (code, out) == (0, "backup file written successfully\n"), (code, out, err)
             assert f"covers only the database {current} (the shell cannot list any others)" in err, err
+        assert 'denied "/databases"' not in node.log()
 
 
 if __name__ == "__main__":

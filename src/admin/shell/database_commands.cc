@@ -33,6 +33,13 @@ std::vector<std::string> names_in(const web::Response& list) {
   return names;
 }
 
+// A refused request would be a denial in the audit log. Without a description of the user, it is worth trying.
+bool may_list_databases(const Json& user) {
+  const auto is_status = [](const Json& permission) { return permission.text() == "status"; };
+  return !user.has("manages") || !user["manages"].elements().empty() ||
+         std::ranges::any_of(user["permissions"].elements(), is_status);
+}
+
 }  // namespace
 
 std::vector<std::string> Session::database_names() {
@@ -139,29 +146,33 @@ void Session::abandon_input() {
   if (done_ || !scripts_.empty()) note("the rest of the input is not executed, because it is meant for that database");
 }
 
-std::string Session::current_database() {
-  if (!client_.database().empty()) return client_.database();
-  if (!settings_.has_user) return std::string(kMainDatabase);
+Json Session::describe_user() {
+  if (!settings_.has_user) return {};
   const Result<web::Response> response = client_.look("console/api/me");
-  if (!response || response->status != 200) return {};
-  const std::string name = Json::parse(response->body).value_or(Json())["default_database"].text();
-  return name.empty() ? std::string(kMainDatabase) : name;
+  return response && response->status == 200 ? Json::parse(response->body).value_or(Json()) : Json();
 }
 
 void Session::learn_default_database() {
-  if (const std::string name = current_database(); name != kMainDatabase && is_database_name(name)) client_.use(name);
+  if (!client_.database().empty()) return;
+  if (const std::string name = describe_user()["default_database"].text(); is_database_name(name)) client_.use(name);
 }
 
 // It says nothing only if `main` is known to be the only database, as on a server whose release lacks the route.
 void Session::note_database(std::string_view command) {
-  const Result<web::Response> response = client_.look_at_cluster("databases");
-  if (interrupted() || (response ? response->status == 404 : response.error().code == Errc::Unreachable)) return;
-  const bool listed = response && response->status == 200;
-  std::vector<std::string> others = listed ? names_in(*response) : std::vector<std::string>();
-  const bool selects_other = !client_.database().empty() && client_.database() != kMainDatabase;
-  if (listed && !selects_other && std::ranges::count(others, kMainDatabase) == std::ssize(others)) return;
-  const std::string current = current_database();
+  const Json user = describe_user();
+  std::vector<std::string> others;
+  bool listed = false;
+  if (may_list_databases(user)) {
+    const Result<web::Response> response = client_.look_at_cluster("databases");
+    if (interrupted() || (response ? response->status == 404 : response.error().code == Errc::Unreachable)) return;
+    listed = response && response->status == 200;
+    if (listed) others = names_in(*response);
+  }
+  std::string current = client_.database().empty() ? user["default_database"].text() : client_.database();
+  if (current.empty() && (!settings_.has_user || user.has("permissions"))) current = kMainDatabase;
   std::erase(others, current);
+  if (listed && current == kMainDatabase && others.empty()) return;
+  if (listed && current.empty() && others == std::vector<std::string>{std::string(kMainDatabase)}) return;
   std::string text = std::string(command) + " covers only " +
                      (current.empty() ? "the user's default database" : "the database " + current);
   if (!listed) text += " (the shell cannot list any others)";

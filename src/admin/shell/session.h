@@ -234,7 +234,7 @@ class Session {
   void reset_session();
   Result<bool> has_database(const std::string& name);
   bool has_named_databases();
-  std::string current_database();  // empty: the user's default, whose name is unknown
+  Json describe_user();  // null: there is none, or the server does not say
   void note_database(std::string_view command);
   // True: the error was reported.
   bool refused_as_selection(std::string_view statement);
