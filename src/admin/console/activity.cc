@@ -211,7 +211,9 @@ void Activity::respond(const Cancel& cancel, const std::vector<Answer>& answers)
     respond_error(api_, *cancel.exchange, cancel.of_console ? 404 : status, why);
   };
   if (owner != answers.end() && owner->said->canceled()) {
-    log::info("activity", "canceled on request, id=" + cancel.id + " node=" + owner->member.node_id +
+    const std::string what =
+        cancel.by_key ? "a client interrupted its request," : "canceled on request, id=" + cancel.id;
+    log::info("activity", what + " node=" + owner->member.node_id +
                               (cancel.user.username.empty() ? "" : " user=" + cancel.user.username));
     return api_.respond(*cancel.exchange, 200, http::kJson, "{\"canceled\":true}\n", kNoStore);
   }
