@@ -69,6 +69,7 @@ const [start, later] = [await balanceIn(plain), []];
 await plain.$transaction(async (tx) => {
   await deposit(tx);
   later.push(plain.$transaction(deposit));
+  for (let i = 0; i < 20; i++) await balanceIn(tx); // enough for the other one to read, if it does not wait
 });
 await later[0];
 assert.equal(await balanceIn(plain), start + 2);
