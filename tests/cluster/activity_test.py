@@ -125,11 +125,14 @@ def test_a_transaction_is_listed_with_those_that_wait_for_it_and_can_be_canceled
     unwanted = start(asked, "/db/execute", "DELETE FROM orders")
     assert cancel(watching, find(watching, "DELETE FROM orders", waits_for="write_lock")["id"]) == (200, None)
     assert "canceled by an operator" in str(unwanted.result())
+    write = ["UPDATE orders SET total = 0 WHERE 0"]
+    keyed = clients.submit(asked.request, "POST", "/db/execute", write, 120, {"Idempotency-Key": "k"})
+    assert cancel(watching, find(watching, "UPDATE orders", waits_for="write_lock")["id"])[0] == 409
     _, rows, _ = shell(watching, ".activity")
     [row] = [row for row in rows if row["state"] == "idle transaction, holds write lock"]
     assert (row["node"], row["sql"]) == (leader.id, 'INSERT INTO "orders" SELECT ?, count("total") FROM "orders"')
     assert cancel(watching, row["id"]) == (200, None)
-    assert errors(blocked.result()) == [None]
+    assert errors(blocked.result()) == [None] and "error" not in keyed.result()[1]
     assert "canceled" in asked.request("POST", session, ["COMMIT"])[1]
     assert leader.rows("SELECT id FROM orders WHERE id IN ('secret', 'after')") == [["after"]]
     assert cancel(watching, row["id"])[0] == 404

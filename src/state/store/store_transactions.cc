@@ -20,7 +20,9 @@ Error client_has_left() { return {Errc::Busy, "the write was withdrawn, because 
 }  // namespace
 
 void SqlJob::begin_lock_wait(SteadyTime now) {
-  if (!queued_) listed_->begin_lock_wait();  // a batch has the acknowledged writes of many clients
+  // Only a driver knows that an attempt is its first. Other clients with an idempotency key, such as the write queue,
+  // would take a cancellation for an unknown outcome, and send the write again.
+  if (!request.has_once() || options.numbered) listed_->begin_lock_wait();
   // If the time has passed already, as in the trial of a large load, no lock was the cause.
   if (options.forward_timeout > now - begun) forwarded_until_ = begun + std::min(options.forward_timeout, kWaitMax);
 }
