@@ -180,7 +180,8 @@ final class RqliteTranslator<T extends JdbcOperation> extends SQLiteSqlAstTransl
             compareWithRows(left, operator, any.getSubquery(), false);
         } else if (right instanceof Every every) {
             compareWithRows(left, operator.negated(), every.getSubquery(), true);
-        } else if (isEquality && left.getColumnReference() != null && right.getColumnReference() != null) {
+        } else if (isEquality && left.getColumnReference() != null && right.getColumnReference() != null
+                && Times.kind(left) == Times.kind(right)) {
             super.renderComparison(left, operator, right); // a join needs the indexes of both columns
         } else if (Times.kind(left) != null && Times.kind(right) != null) {
             boolean swaps = left.getColumnReference() == null;
