@@ -32,12 +32,12 @@ TEST(BackfillArguments, MistakesAreRefused) {
 
 TEST(BackfillPlan, AcceptsDamagedStatements) {
   const std::vector<std::string> statements{
-      "UPDATE OR REPLACE main . t AS x SET ( a , b ) = ( 1 , 2 ) FROM ( v JOIN u ) WHERE x . oid BETWEEN :first AND "
-      ":last",
+      ("UPDATE OR REPLACE main . t AS x SET ( a , b ) = ( 1 , 2 ) FROM ( v JOIN u ) WHERE x . oid BETWEEN :first AND "
+       ":last"),
       "WITH w AS ( SELECT 1 ) DELETE FROM u WHERE a IN ( SELECT oid FROM t WHERE oid BETWEEN :first AND :last )",
       "INSERT INTO u SELECT max ( a ) FROM t WHERE oid BETWEEN :first AND :last GROUP BY oid ON CONFLICT DO NOTHING",
-      "INSERT INTO u ( oid ) SELECT t . * FROM t LEFT JOIN u x USING ( oid ) WHERE t . oid BETWEEN :first AND :last "
-      "AND oid NOT IN ( SELECT oid FROM u WHERE u . oid = t . oid )",
+      ("INSERT INTO u ( oid ) SELECT t . * FROM t LEFT JOIN u x USING ( oid ) WHERE t . oid BETWEEN :first AND :last "
+       "AND oid NOT IN ( SELECT oid FROM u WHERE u . oid = t . oid )"),
       "CREATE TRIGGER x UPDATE OF a ON t BEGIN UPDATE t SET b = 1 WHERE oid = NEW . oid ; END"};
   std::mt19937 random(1);  // NOLINT(cert-msc32-c,cert-msc51-cpp,bugprone-random-generator-seed): repeatable
   const auto damaged = [&] {
