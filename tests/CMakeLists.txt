@@ -10,7 +10,10 @@ set_tests_properties(slow_rust PROPERTIES LABELS slow TIMEOUT 1800 COST 600)
 if(RQ_SYSTEM STREQUAL "debian;12")  # as has_linters in tools/system.bash
   rq_test(NAME lint_new_files
            COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint.py --build ${CMAKE_BINARY_DIR})
-  rq_test(NAME lint_finds_faults COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint_test.py)
+  rq_test(NAME lint_finds_faults COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint_test.py LintTest)
+  rq_test(NAME lint_reads_every_file
+           COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint_test.py RepositoryTest)
+  set_tests_properties(lint_reads_every_file PROPERTIES LABELS "lint;search" TIMEOUT 3600)
   set_tests_properties(lint_new_files lint_finds_faults PROPERTIES LABELS lint TIMEOUT 3600)
   set_tests_properties(lint_new_files PROPERTIES COST 600)  # a long test starts first
 endif()

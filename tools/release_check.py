@@ -42,6 +42,11 @@ STEPS = {
         "RQ_SAMPLE=12 ./dev test -V -R exactly_once && RQ_LONG=1 ./dev test -V -R 'partitions|interleavings|row_locks'",
         "tests/drivers/* clients/*",
     ),
+    "searches": (
+        "./dev test -V -L search && RQ_ROUNDS=10 ./dev test -V -R 'driver_java_postgresql|frameworks_hibernate'",
+        "tests/sim/* tests/support/* src/*/test_* tests/oracle/* tools/lint/* tests/drivers/java* tests/frameworks/* "
+        "clients/*",
+    ),
     "simulator": ("./dev sim --fresh 200", "tests/sim/* tests/support/*.cc tests/support/*.h src/*/test_*"),
     "models": (
         "RQ_MODEL_SEEDS=2000 ./dev test -V -L model && RQ_MODEL_SEEDS=10000 ./dev test -V -R unit_transaction",

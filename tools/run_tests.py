@@ -6,12 +6,13 @@ So beyond the first tier there are two ctest runs at once: those tests, and, at 
 compute.
 
 usage: ./dev test            the first tier: unit tests, conformance, the manual, simulator seeds and real clusters
-       ./dev test all        also faults, searches, the console, drivers and linters
+       ./dev test all        also faults, short searches, the console, drivers and linters
        ./dev test rest       what `all` adds to the first tier
        ./dev test -N         lists the tests
        ./dev test -R REGEX   the tests with such a name; other options of ctest may follow
-       ./dev test -L KIND    one kind: unit, slow, model, sim, mutants, conformance, cluster, shell, console, driver,
+       ./dev test -L KIND    one kind: unit, slow, model, sim, conformance, cluster, shell, console, driver,
                              oracle, docs, deploy, torture or lint
+       ./dev test -L search  the long searches, which only the release check runs otherwise
 """
 
 import json
@@ -23,7 +24,7 @@ import time
 from collections import Counter
 from pathlib import Path
 
-COMPUTING = {"sim", "mutants", "lint", "model"}  # labels of the tests without real-time deadlines
+COMPUTING = {"sim", "lint", "model"}  # labels of the tests without real-time deadlines
 FAILURE = re.compile(r"^(?:(?:FAIL|ERROR):? .*|.*: Failure)\n(?:(?!ok |.*Test +#| +Start ).*\n){0,15}", re.M)
 
 
@@ -67,7 +68,8 @@ def main() -> int:
     if len(sys.argv) != 3 or sys.argv[2] not in ("basic", "rest", "all"):
         sys.exit(__doc__)
     build, tier = Path(sys.argv[1]).resolve(), sys.argv[2]
-    results, labels = build / "results", labels_by_test(build)
+    results = build / "results"
+    labels = {name: kinds for name, kinds in labels_by_test(build).items() if "search" not in kinds}
     for path in results.glob("*.json"):
         path.unlink()
     rest = [name for name in labels if "basic" not in labels[name]]

@@ -66,6 +66,7 @@ class RunTestsTest(Base):
     def run_tier(self, tier, failing):
         test = "add_test({0} {1})\nset_tests_properties({0} PROPERTIES LABELS {0})\n"
         tests = [test.format(name, "false" if name == failing else "true") for name in ("basic", "cluster", "sim")]
+        tests.append('add_test(search false)\nset_tests_properties(search PROPERTIES LABELS "sim;search")\n')
         (self.directory / "CTestTestfile.cmake").write_text("".join(tests))
         command = [sys.executable, TOP / "tools/run_tests.py", self.directory, tier]
         return subprocess.run(command, capture_output=True, text=True, check=False)

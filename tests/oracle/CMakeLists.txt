@@ -6,7 +6,9 @@ set_target_properties(plain_sqlite PROPERTIES PREFIX "" C_VISIBILITY_PRESET defa
 
 rq_test(NAME oracle_manual COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/differences.py)
 rq_test(NAME oracle_programs
-         COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py --seeds 1-640 --shrink 3)
+         COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py --seeds 1-160 --shrink 3)
+rq_test(NAME oracle_more_programs
+         COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py --seeds 161-640 --shrink 3)
 rq_test(NAME oracle_database_prefix COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py
          --seeds 641-672 --shrink 1 --database prefix --relay)
 rq_test(NAME oracle_database_login COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py
@@ -14,5 +16,6 @@ rq_test(NAME oracle_database_login COMMAND ${isolated} ${Python3_EXECUTABLE} -B 
 rq_test(NAME oracle_automatic_rollback COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py
          --replay ${CMAKE_CURRENT_SOURCE_DIR}/automatic_rollback.jsonl)
 set_tests_properties(oracle_manual oracle_programs oracle_database_prefix oracle_database_login oracle_automatic_rollback
-  PROPERTIES LABELS oracle TIMEOUT 900
+  oracle_more_programs PROPERTIES LABELS oracle TIMEOUT 900
   ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;RQLITE=$<TARGET_FILE:rqlite>;RQ_PLAIN_SQLITE=$<TARGET_FILE:plain_sqlite>")
+set_property(TEST oracle_more_programs APPEND PROPERTY LABELS search)
