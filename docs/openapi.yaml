@@ -1726,7 +1726,7 @@ components:
     undeclared_blobs:
       name: undeclared_blobs
       in: query
-      description: The same as `exact` with `blob_array`, but Release 6 ignores it.
+      description: As `exact`, and adds the field of this name to the results.
       schema: {$ref: "#/components/schemas/Switch"}
     qualify_columns:
       name: qualify_columns
@@ -2022,7 +2022,7 @@ components:
         rows: {type: [array, "null"], items: {type: object}, description: Replaces `values` with `associative`.}
         more: {type: boolean, description: The rows were truncated to `max_rows`.}
         undeclared_blobs:
-          {type: array, items: {type: integer}, description: "With `exact` and `blob_array`: see the HTTP reference."}
+          {type: array, items: {type: integer}, description: The columns that have `blob` from their first value.}
         error: {type: string}
         line: {type: integer, description: The line of a dump on which the failed statement begins.}
         time: {type: number, format: double, description: Seconds.}

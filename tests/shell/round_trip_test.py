@@ -306,8 +306,14 @@ def test_a_blob_of_an_expression_is_text_but_a_stored_response_stays_as_in_relea
     with one_node() as node:
         run(node, "CREATE TABLE t(v)")
         assert shown(node, write) == ["abc"]
-        for headers, has_field in (({}, True), ({"Idempotency-Key": "k"}, False)):
-            status, body = node.request("POST", "/db/session?exact&blob_array", [write], headers=headers)
+        for query, key, has_field in (
+            ("undeclared_blobs", None, True),
+            ("undeclared_blobs", "a", False),
+            ("exact&blob_array", None, False),
+            ("exact&blob_array", "b", False),
+        ):
+            headers = {"Idempotency-Key": key} if key else {}
+            status, body = node.request("POST", f"/db/session?{query}", [write], headers=headers)
             assert (status, "undeclared_blobs" in body) == (200, has_field), body
 
 

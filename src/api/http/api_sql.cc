@@ -164,7 +164,7 @@ void Api::run_sql(Call& call, pb::Request::Kind kind) {
   if (exchange.request.idempotency_key && kind != pb::Request::QUERY) {
     const Result<std::string> key = parse_idempotency_key(*exchange.request.idempotency_key);
     if (!key) return respond_error(exchange, 400, key.error().text());
-    request.set_render(command::without_additions(request.render()));
+    request.set_render(command::without_additions(render_of(parameters, /*has_key=*/true)));
     *request.mutable_once() = once_of(call.credentials.username, *key, request);
     sql->may_be_resent = true;
   }

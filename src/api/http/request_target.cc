@@ -109,10 +109,11 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   out.pretty = flag("pretty");
   out.timings = flag("timings");
   out.associative = flag("associative");
-  out.blob_array = flag("blob_array") || flag("undeclared_blobs");
+  out.blob_array = flag("blob_array");
+  out.undeclared_blobs = flag("undeclared_blobs");
   out.qualify_columns = flag("qualify_columns");
   out.raft_index = flag("raft_index");
-  out.exact = flag("exact") || flag("undeclared_blobs");
+  out.exact = flag("exact") || out.undeclared_blobs;
   out.transaction = flag("transaction");
   out.redirect = flag("redirect");
   out.queue = flag("queue");
@@ -204,9 +205,11 @@ Result<Index> parse_index(std::string_view name, std::string_view text) {
   return fail(Errc::BadRequest, std::string(name) + " is not a valid index");
 }
 
-std::uint32_t render_of(const Parameters& parameters) {
+std::uint32_t render_of(const Parameters& parameters, bool has_key) {
+  // Beside kExact, that bit lists the undeclared BLOBs. It is also part of the digest of a request with a key.
+  const bool blob_array = parameters.exact && !has_key ? parameters.undeclared_blobs : parameters.blob_array;
   return (parameters.timings ? command::kTimings : 0u) | (parameters.associative ? command::kAssociative : 0u) |
-         (parameters.blob_array ? command::kBlobArray : 0u) |
+         (blob_array ? command::kBlobArray : 0u) |
          (parameters.qualify_columns ? command::kQualifyColumns : 0u) |
          (parameters.raft_index ? command::kRaftIndex : 0u) | (parameters.pretty ? command::kPretty : 0u) |
          (parameters.exact ? command::kExact : 0u) | command::render_max_rows(parameters.max_rows);

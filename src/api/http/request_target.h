@@ -19,6 +19,7 @@ namespace rq::http {
 
 struct Parameters {
   std::optional<std::string> q;
+  bool undeclared_blobs = false;
   bool pretty = false, timings = false, associative = false, blob_array = false, qualify_columns = false,
        raft_index = false, exact = false;
   bool transaction = false, redirect = false, queue = false, wait = false, no_leader = false, sync = false,
@@ -47,8 +48,8 @@ Result<QueryPairs> parse_query(std::string_view query);
 // A log index as clients send it back: digits alone. Errc::BadRequest: "NAME is not a valid index".
 Result<Index> parse_index(std::string_view name, std::string_view text);
 
-// The form of the answer that they ask for: command::Render.
-std::uint32_t render_of(const Parameters& parameters);
+// The form of the answer that they ask for: command::Render. `has_key`: the request has an idempotency key.
+std::uint32_t render_of(const Parameters& parameters, bool has_key = false);
 
 inline constexpr std::string_view kDatabasePrefix = "/d/";
 // NAME of a path /d/NAME or /d/NAME/...; it may be no valid name.

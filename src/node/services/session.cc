@@ -236,9 +236,10 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     }
     const auto ran = [self = shared_from_this()] { self->ran(); };
     const OnError action = parameters_.close && *on_error == OnError::Stop ? OnError::Rollback : *on_error;
+    const std::uint32_t render = http::render_of(parameters_, recovery_.idempotency_key.has_value());
     const Progress progress = script_.statements.empty() && !parameters_.close
                                   ? session_.check(ran)
-                                  : session_.run(script_.statements, http::render_of(parameters_), action, ran);
+                                  : session_.run(script_.statements, render, action, ran);
     if (progress == Progress::Finished) ran();
   }
 
