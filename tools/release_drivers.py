@@ -89,9 +89,10 @@ def runs_of(release: Release) -> list[Run]:
 @contextlib.contextmanager
 def released_tree(release: Release, run: Run) -> Iterator[Path]:
     with tempfile.TemporaryDirectory(prefix="rq-release-") as directory:
-        extract(release.commit, Path(directory), "clients", "docs", "tests/clients", "tests/cluster", "tests/drivers")
+        extract(release.commit, Path(directory), "LICENSE", "clients", "docs")
+        extract(release.commit, Path(directory), "tests/clients", "tests/cluster", "tests/drivers")
         if "typescript" in str(run):
-            extract(release.commit, Path(directory), "LICENSE", "tests/console", "tools/console")
+            extract(release.commit, Path(directory), "tests/console", "tools/console")
         yield Path(directory)
 
 

@@ -4,7 +4,7 @@ import itertools
 import sys
 from pathlib import Path
 
-from connections import feature_version
+from connections import feature_version, started
 from harness import BINARY, OLD_BINARY, OLD_FEATURE_VERSION, Cluster, mixed, run_tests, wait_for
 from history_harness import transfer_leadership
 
@@ -28,6 +28,9 @@ def test_a_driver_recovers_lost_responses_with_any_mix_of_nodes():
             connection.execute("SELECT * FROM t")
             connection.execute("COMMIT")
 
+    with started(1, "SELECT 1") as fresh:
+        newest = feature_version(fresh.leader())
+    assert newest >= OLD_FEATURE_VERSION
     with Cluster(3) as cluster, FaultProxy(cluster.nodes) as proxy:
         for node in cluster.nodes:
             node.binary = OLD_BINARY
@@ -40,7 +43,7 @@ def test_a_driver_recovers_lost_responses_with_any_mix_of_nodes():
             assert node.stop() == 0
             node.binary = BINARY
             node.start().wait_ready()
-        wait_for(lambda: feature_version(cluster.leader()) > OLD_FEATURE_VERSION, "the new feature version")
+        wait_for(lambda: feature_version(cluster.leader()) == newest, "the new feature version")
         work()
         assert cluster.leader().rows("SELECT v FROM t") == [[number] for number in range(next(numbers))]
 
