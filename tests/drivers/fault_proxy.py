@@ -11,6 +11,7 @@ class FaultProxy:
         self.faults, self.delayed, self.lock = [], [], threading.Lock()
         self.requests = []  # (node, path, body)
         self.before_get = lambda node: None
+        self.rewrite_path = lambda path: path
         self.servers = [http.server.ThreadingHTTPServer(("127.0.0.1", 0), self.handler_for(node)) for node in nodes]
         self.hosts = ",".join(f"127.0.0.1:{server.server_port}" for server in self.servers)
 
@@ -65,7 +66,7 @@ class FaultProxy:
 
                 def forward():
                     with contextlib.closing(http.client.HTTPConnection(node.host, node.http, timeout=60)) as there:
-                        there.request(self.command, self.path, body, dict(self.headers))
+                        there.request(self.command, proxy.rewrite_path(self.path), body, dict(self.headers))
                         response = there.getresponse()
                         return response.status, response.getheaders(), response.read()
 

@@ -16,6 +16,7 @@ import contextlib
 import functools
 import json
 import os
+import re
 import signal
 import sqlite3
 import sys
@@ -89,6 +90,9 @@ def test_a_bad_url_names_its_fault_but_not_its_password():
         ("rqlite://a:secret@h,", "each host"),
         ("rqlite://h?failover_timout=1", "unknown option failover_timout"),
         ("rqlite://h?level=strog", "level must be"),
+        ("rqlite://h?edition=3", "edition must be"),
+        ("rqlite://h?edition=two", "edition must be"),
+        ("rqlite://h?edition=", "edition must be"),
         ("rqlite://h?failover_timeout=soon", "number of seconds"),
         ("rqlite://h?ca=x.pem", "need TLS"),
         ("rqlites://h?ca=/nowhere.pem", "cannot load /nowhere.pem"),
@@ -721,6 +725,118 @@ def test_only_what_may_have_committed_has_an_unknown_outcome():
             assert driver.error(statement) == error
             revive(cluster)
             assert stored(cluster) == rows
+
+
+def set_edition(cluster, edition):
+    cluster.leader().execute(f"PRAGMA edition={edition}")
+    assert cluster.leader().rows("PRAGMA edition") == [[edition]]
+
+
+@contextlib.contextmanager
+def scenario_in_edition_2():
+    """Its driver has no option."""
+    with scenario() as (cluster, proxy, driver):
+        set_edition(cluster, 2)
+        try:
+            yield cluster, proxy, driver
+        finally:
+            set_edition(cluster, 1)
+
+
+def is_wrong_edition(response):
+    error = response.get("error"), response.get("retryable")
+    return error == ("SQLITE_CANTOPEN", False) and all(f"edition {n}" in response["message"] for n in (1, 2))
+
+
+def test_a_client_works_in_the_edition_that_it_requires_and_in_both_without_the_option():
+    with scenario_in_edition_2() as (cluster, proxy, without):
+        for edition in (2, 1):
+            set_edition(cluster, edition)
+            proxy.requests.clear()
+            without.run(INSERT, f"without {edition}")
+            assert not proxy.receivers("edition=")
+            with Driver(f"rqlite://{proxy.hosts}?edition={edition}") as driver:
+                assert not driver.failure, driver.failure
+                driver.run(INSERT, f"required {edition}")
+                driver.run("BEGIN")
+                driver.run(INSERT, f"required and replayed {edition}")
+                proxy.inject("SELECT", "lose_response")
+                driver.run("SELECT 'required'")
+                driver.run("COMMIT")
+            paths = [path for _, path, body in proxy.requests if "required" in body]
+            assert len(paths) == 5 and all(f"edition={edition}" in path for path in paths), paths
+            assert not proxy.receivers("READ COMMITTED")
+        assert len(stored(cluster)) == 6
+
+
+def test_another_edition_is_refused_when_connecting():
+    with scenario_in_edition_2() as (cluster, proxy, _):
+        for actual, required in ((2, 1), (1, 2)):
+            set_edition(cluster, actual)
+            failure = failure_of(f"rqlite://{proxy.hosts}?edition={required}")
+            assert is_wrong_edition(failure), failure
+            assert len(proxy.receivers(f"edition={required}")) == 1, "it was retried"
+
+
+def test_a_change_of_the_edition_stops_an_open_connection():
+    with scenario_in_edition_2() as (cluster, proxy, _):
+        for required, other in ((2, 1), (1, 2)):
+            set_edition(cluster, required)
+            with Driver(f"rqlite://{proxy.hosts}?edition={required}") as driver:
+                driver.run(INSERT, f"before {required}")
+                set_edition(cluster, other)
+                for sql in ("INSERT INTO t(v) VALUES('refused')", "SELECT 1", "BEGIN IMMEDIATE"):
+                    proxy.requests.clear()
+                    response = driver.ask({"sql": sql, "parameters": []})
+                    assert is_wrong_edition(response), response
+                    assert len(proxy.receivers("/db/session?")) <= 2 and len(proxy.receivers(sql)) == 1, proxy.requests
+                set_edition(cluster, required)
+                driver.run(INSERT, f"after {required}")
+        assert stored(cluster) == ["before 2", "after 2", "before 1", "after 1"]
+
+
+def test_a_change_of_the_edition_ends_a_transaction_without_a_replay():
+    with scenario_in_edition_2() as (cluster, proxy, _), Driver(f"rqlite://{proxy.hosts}?edition=2") as driver:
+        for begin, is_lost in (("BEGIN READ COMMITTED", False), ("BEGIN", False), ("BEGIN", True)):
+            driver.run(begin)
+            driver.run("SELECT count(*) FROM t")
+            if is_lost:  # so the replay meets the other edition
+                proxy.inject("INSERT", "lose_request", lambda: set_edition(cluster, 1))
+            else:
+                set_edition(cluster, 1)
+            response = driver.ask({"sql": INSERT, "parameters": ["refused"]})
+            assert is_wrong_edition(response), (begin, is_lost, response)
+            set_edition(cluster, 2)
+            assert driver.error(INSERT, "the rest") == ("TRANSACTION_ABORTED", False)
+            driver.run("ROLLBACK")
+            assert driver.run("SELECT count(*) FROM t")["rows"] == [[0]]
+        driver.run("BEGIN")
+        driver.run("SELECT count(*) FROM t")
+        set_edition(cluster, 1)
+        driver.run("ROLLBACK")
+
+
+def test_a_change_of_the_edition_does_not_hide_that_a_write_may_have_committed():
+    with scenario_in_edition_2() as (cluster, proxy, _), Driver(f"rqlite://{proxy.hosts}?edition=2") as driver:
+        proxy.inject("INSERT", "lose_response", lambda: set_edition(cluster, 1))
+        assert driver.error(INSERT, "autocommit") == ("OUTCOME_UNKNOWN", False)
+        set_edition(cluster, 2)
+        driver.run("BEGIN")
+        driver.run(INSERT, "transaction")
+        proxy.inject("COMMIT", "lose_response", lambda: set_edition(cluster, 1))
+        assert driver.ask({"sql": "COMMIT", "parameters": []}).get("error") in (None, "OUTCOME_UNKNOWN")
+        assert stored(cluster) == ["autocommit", "transaction"]
+
+
+def test_a_server_that_ignores_the_edition_counts_as_edition_1():
+    with scenario() as (cluster, proxy, _):
+        proxy.rewrite_path = lambda path: re.sub(r"\bedition=", "unknown=", path)
+        failure = failure_of(f"rqlite://{proxy.hosts}?edition=2")
+        assert "too old" in failure["message"] and not failure["retryable"], failure
+        assert len(proxy.receivers("edition=2")) == 1, "it was retried"
+        with Driver(f"rqlite://{proxy.hosts}?edition=1") as driver:
+            driver.run(INSERT, "edition 1")
+        assert stored(cluster) == ["edition 1"]
 
 
 if __name__ == "__main__":
