@@ -391,6 +391,29 @@ def test_run_transaction_repeats_only_after_a_retryable_error():
     assert not connection.in_transaction and connection.execute("SELECT * FROM t").fetchall() == [(1,)]
 
 
+def edition_of(url):
+    with contextlib.closing(rqlitepp.connect(url)) as connection:
+        return connection.execute("PRAGMA edition").fetchone()[0]
+
+
+def test_create_database_selects_the_edition_although_it_was_interrupted():
+    for url in (f"rqlite://{node().http_addr}/new", new_database()):  # the second has only had the first step
+        for _ in range(2):
+            rqlitepp.create_database(url + "?edition=2")
+            assert edition_of(url) == 2
+            rqlitepp.connect(url).execute("CREATE TABLE IF NOT EXISTS t(v)")
+
+
+def test_create_database_keeps_the_edition_of_an_existing_database():
+    used, empty = new_database(), new_database()
+    rqlitepp.connect(used).execute("CREATE TABLE t(v)")
+    rqlitepp.create_database(empty, edition=2)
+    for url, actual, other in ((used, 1, 2), (empty, 2, 1)):
+        error = raised(rqlitepp.OperationalError, rqlitepp.create_database, url, edition=other)
+        rqlitepp.create_database(url)
+        assert f"edition {actual}" in str(error) and edition_of(url) == actual, error
+
+
 def test_the_examples_of_the_docstrings():
     for module in (rqlitepp, rqlitepp.aio):
         text = module.__doc__.replace("rqlite://localhost:4001", new_database())

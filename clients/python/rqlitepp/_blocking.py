@@ -6,7 +6,6 @@ import os
 import threading
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 from . import _url
 from ._cluster import Cluster, Patience
@@ -22,13 +21,12 @@ from ._http import (
     Response,
     ResponseReader,
     Steps,
+    T,
 )
 from ._probes import Silence, note_response
 from ._rows import Converters
 from ._session import Session
 from ._socket import Broken, Silent, Socket
-
-T = TypeVar("T")
 
 
 def connect(
@@ -43,7 +41,7 @@ def connect(
     """Opens a connection, which moves to another node of the URL when its node fails.
 
     Args:
-        url: In production, rqlites://USER:SECRET@db1,db2,db3/DATABASE?ca=ca.pem&transaction_mode=read_committed.
+        url: In production, the one that the shell's `.app add` prints.
         isolation_level: As in `sqlite3`, or "READ COMMITTED" or "CONCURRENT". The default is the URL's mode.
         autocommit: As in `sqlite3`. By default, a statement that changes rows begins a transaction.
         converters: Maps declared types, in lower case, to functions that take the stored value.
@@ -56,8 +54,21 @@ def connect(
 
 
 def create_database(url: str, **options: object) -> None:
-    """Creates the database of the URL, unless it exists. The user needs the permission `databases`."""
-    _manage("PUT", _url.parse(url, options))
+    """Creates the database of the URL, unless it exists. The user needs the permission `databases`.
+
+    With edition=2, which also needs `query` and `execute`, a database without any table gets that edition, because an
+    earlier call may have been interrupted. Any other database keeps its edition, and a mismatch is an error.
+    """
+    settings = _url.parse(url, options)
+    _manage("PUT", settings)
+    if settings.edition == 2:
+        session = Session(dataclasses.replace(settings, edition=None))
+        with contextlib.closing(Connection(BlockingTransport(settings), session, None, True, {})) as db:
+            is_new = "SELECT count(*) = 0 FROM sqlite_schema"
+            if db.execute("PRAGMA edition").fetchone() == (1,) and db.execute(is_new).fetchone() == (1,):
+                db.execute("PRAGMA edition=2")
+    if settings.edition:
+        Connection(BlockingTransport(settings), Session(settings), None, True, {}).close()
 
 
 def drop_database(url: str, **options: object) -> None:

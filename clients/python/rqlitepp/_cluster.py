@@ -35,6 +35,10 @@ class Stale(OperationalError):
     """The token is too old for the server to rule out a duplicate."""
 
 
+class WrongEdition(OperationalError):
+    """The database is not in the edition that the URL requires."""
+
+
 class Patience:
     """The time that one operation may spend on failures. It begins with the first of them."""
 
@@ -164,6 +168,8 @@ class Cluster:
         if cause == "stale":
             self.leave()
             raise Stale(text)
+        if status == 412 and self.settings.edition:
+            raise WrongEdition(text, "SQLITE_CANTOPEN")
         if may_pass and cause != "locked":
             return text
         raise _refusal(status, text)

@@ -8,13 +8,13 @@ import time
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Sized
 from types import TracebackType
-from typing import Any, Protocol, Self, TypeVar, cast
+from typing import Any, Protocol, Self, cast
 
 from . import _errors, _insert_id
 from ._cluster import Patience
 from ._definition import folded
 from ._errors import Error, ProgrammingError
-from ._http import Steps
+from ._http import Steps, T
 from ._read_committed import MODE as READ_COMMITTED
 from ._reply import Reply, Row
 from ._rows import Converter, Converters, RowFactory, built, column_converters, column_names, converted
@@ -41,8 +41,6 @@ _LIMITS = {  # of the server
     sqlite3.SQLITE_LIMIT_TRIGGER_DEPTH: 1000,
     sqlite3.SQLITE_LIMIT_WORKER_THREADS: 0,
 }
-
-T = TypeVar("T")
 
 
 def _batches(elements: Iterator[bytes], count: int) -> Iterator[list[bytes]]:
@@ -145,10 +143,7 @@ class BaseConnection:
     def _total_changes(self) -> Steps[int]:
         """Only the server knows what triggers and foreign keys have changed."""
         self._check_open()
-        query = examine("SELECT total_changes()")
-        reply = yield from self._session.execute(query, [query.element(())])
-        assert reply
-        return int(next(reply.rows())[0])
+        return int((yield from self._session.value_of("SELECT total_changes()")))
 
     def _connect(self) -> Steps[None]:
         return self._session.check(self._mode_of_bare_begin() == READ_COMMITTED)
@@ -304,9 +299,9 @@ class BaseCursor:
         connection = self._connection
         if connection._autocommit == LEGACY_TRANSACTION_CONTROL and connection.in_transaction:
             yield from connection._end("COMMIT")
-        session = connection._session
+        session, of_url = connection._session, connection._session.settings.foreign_keys
         may_set = bool(re.search("(?i)foreign_keys", script)) and not connection.in_transaction
-        had_foreign_keys = may_set and (yield from session.enforces_foreign_keys())
+        had_foreign_keys = may_set and (yield from session.value_of("PRAGMA foreign_keys", of_url))
         keys = session.foreign_keys
         if had_foreign_keys and keys.is_guarded:
             values = (examine(sql).foreign_keys for sql in split(script))
@@ -390,8 +385,7 @@ class Cursor(BaseCursor):
         connection, (table, columns) = self.connection, _insert_id.target_of(self._insert_sql)
         if (table, columns) not in connection._inserts_with_keys:
             connection._check_open()
-            lookup = examine(_insert_id.ROWID_COLUMN)
-            reply = connection._run(connection._session.execute(lookup, [lookup.element([table])]))
+            reply = connection._run(connection._session.run(_insert_id.ROWID_COLUMN, [table]))
             if not reply or any(folded(name) not in columns for (name,) in reply.rows()):
                 return True
             connection._inserts_with_keys.add((table, columns))
@@ -457,8 +451,7 @@ class Connection(BaseConnection):
         """The server cannot call Python. Applications register functions that most of their statements do not need, so
         this only warns, unless the server would silently use another function of that name."""
         self._check_open()
-        lookup = examine("PRAGMA function_list")
-        reply = self._run(self._session.execute(lookup, [lookup.element(())]))
+        reply = self._run(self._session.run("PRAGMA function_list"))
         if name.lower() == "regexp":  # plain SQLite has none, so applications supply it
             effect = "REGEXP uses RE2's syntax instead"
         elif reply and any(row[0].lower() == name.lower() for row in reply.rows()):

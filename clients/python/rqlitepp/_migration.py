@@ -9,7 +9,7 @@ from ._connection import Connection
 from ._definition import Table, quoted
 from ._errors import Error, IntegrityError, OperationalError, TransactionAborted
 from ._reply import Reply, Row
-from ._statement import Parameters, Statement, examine
+from ._statement import Parameters, Statement
 
 _TIMEOUT_MILLISECONDS = 600_000
 _SETTINGS = ("FOREIGN_KEYS", "MIGRATION_TIMEOUT")
@@ -18,8 +18,7 @@ _SETTINGS = ("FOREIGN_KEYS", "MIGRATION_TIMEOUT")
 def execute(connection: Connection, sql: str, parameters: Parameters = ()) -> Reply | None:
     """Unlike a cursor, it never begins a transaction implicitly."""
     connection._check_open()
-    statement = examine(sql)
-    return connection._run(connection._session.execute(statement, [statement.element(parameters)]))
+    return connection._run(connection._session.run(sql, parameters))
 
 
 def query(connection: Connection, sql: str, *parameters: object) -> list[Row]:

@@ -35,6 +35,7 @@ class Reply:
             raise Lost("the response belongs to another request")
         self.term: int = fields.get("term", 0)
         self.feature_version: int = fields.get("feature_version", 0)
+        self.edition: int = fields.get("edition", 1)  # if the request has required one; Release 6 omits it
         self.cause: str | None = fields.get("cause")
         self._values = results[-1].pop("values", ()) if results else ()
         last: dict[str, Any] = results[-1] | self._facts[-1] if results else {}

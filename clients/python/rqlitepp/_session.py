@@ -14,15 +14,16 @@ import secrets
 import time
 import weakref
 from collections.abc import Callable, Sequence
+from typing import Any
 
 from . import _release5
-from ._cluster import Cluster, Patience, Stale, Unavailable, until_responded, within
+from ._cluster import Cluster, Patience, Stale, Unavailable, WrongEdition, until_responded, within
 from ._errors import Error, NotSupportedError, OperationalError, OutcomeUnknown, TransactionAborted, error_named
 from ._foreign_keys import ForeignKeys, check_for_actions, explained
 from ._http import Interrupted, Lost, Steps
 from ._insert_id import WantedRowid
 from ._reply import Reply
-from ._statement import Statement, examine
+from ._statement import Parameters, Statement, examine
 from ._transaction import Transaction
 from ._url import Settings
 
@@ -68,11 +69,13 @@ class Session:
         return self._transaction is not None or self._aborted is not None
 
     def check(self, read_committed: bool) -> Steps[None]:
-        """The first request. It fails unless some node accepts the user and the database."""
+        """The first request. It fails unless some node accepts the user, the database and its edition."""
         foreign_keys = True if read_committed and self.settings.foreign_keys is None else self.settings.foreign_keys
         self._foreign_keys_are_set = foreign_keys is not None
         body = b"" if foreign_keys is None else b'["PRAGMA foreign_keys=%d"]' % foreign_keys
-        yield from self._renew_token(Patience(self.settings.failover_timeout), body)
+        reply = yield from self._renew_token(Patience(self.settings.failover_timeout), body)
+        if self.settings.edition not in (None, reply.edition):
+            raise WrongEdition("the server is too old for edition=2; upgrade every node", "SQLITE_CANTOPEN")
 
     def execute(self, statement: Statement, elements: Sequence[bytes]) -> Steps[Reply | None]:
         """None: there is no result. For several elements outside of a transaction, it means that none has taken effect,
@@ -113,14 +116,11 @@ class Session:
         if not transaction or not wanted:
             return
         reference, transaction.wanted_rowid = transaction.wanted_rowid, None
-        query = examine(WantedRowid.QUERY)
         try:
-            reply = yield from self.execute(query, [query.element(())])
+            wanted.value = yield from self.value_of(WantedRowid.QUERY)
         except Error:
             transaction.wanted_rowid = reference
             raise
-        assert reply
-        wanted.value = next(reply.rows(), (None,))[0]  # a user without the permission query gets no row
 
     def _fetch_wanted_rowid_before(self, statement: Statement) -> Steps[None]:
         try:
@@ -235,8 +235,12 @@ class Session:
     def _new_identity(self) -> str:
         return f"&transaction_id={os.urandom(16).hex()}&transaction_term={self._term}"
 
-    def _send(self, body: bytes, patience: Patience, token: str, query: str = "", headers: str = "") -> Steps[Reply]:
+    def _send(
+        self, body: bytes, patience: Patience, token: str, query: str = "", headers: str = "", only_ends: bool = False
+    ) -> Steps[Reply]:
+        """A request that only ends a transaction must learn the outcome in any edition."""
         self._request_number += 1
+        query += f"&edition={self.settings.edition}" if self.settings.edition and not only_ends else ""
         target = f"{self._target}&request_number={self._request_number}{query}" + (token and f"&session={token}")
         target += "&level=" + ("linearizable" if self._transaction else self.settings.level)
         headers += _OWN_CONNECTION if self._transaction else ""
@@ -318,16 +322,14 @@ class Session:
                     raise
                 yield from patience.wait(error)
 
-    def run(self, sql: str) -> Steps[None]:
+    def run(self, sql: str, parameters: Parameters = ()) -> Steps[Reply | None]:
         statement = examine(sql)
-        yield from self.execute(statement, [statement.element(())])
+        return (yield from self.execute(statement, [statement.element(parameters)]))
 
-    def enforces_foreign_keys(self) -> Steps[bool]:
-        """A user without the permission query gets no rows, so the URL decides."""
-        query = examine("PRAGMA foreign_keys")
-        reply = yield from self.execute(query, [query.element(())])
-        assert reply
-        return bool(next(reply.rows(), (self.settings.foreign_keys,))[0])
+    def value_of(self, query: str, default: object = None) -> Steps[Any]:
+        """A user without the permission query gets no rows, and so the default."""
+        reply = yield from self.run(query)
+        return next(reply.rows(), (default,))[0] if reply else default
 
     # ---- READ COMMITTED, until it takes the write lock
 
@@ -389,7 +391,7 @@ class Session:
             if unsent and reply.count <= len(unsent) and reply.state != "aborted":
                 what = "the transaction could not begin" if transaction.unsent_begin else "a savepoint has failed"
                 raise TransactionAborted(f"{what}: {reply.message}")
-        except (TransactionAborted, Unavailable, Interrupted) as error:
+        except (TransactionAborted, Unavailable, Interrupted, WrongEdition) as error:
             aborted = yield from self._abort(transaction, error)
             raise aborted from None
         except Error as error:
@@ -412,7 +414,7 @@ class Session:
         try:
             while True:
                 try:
-                    reply = yield from self._send(body, patience, self._token, _REPEAT if in_doubt else "")
+                    reply = yield from self._send(body, patience, self._token, _REPEAT * in_doubt, only_ends=True)
                 except Lost as error:
                     in_doubt = True
                     yield from patience.wait(error)
@@ -436,7 +438,7 @@ class Session:
                 yield from self._replay(transaction, cause, reply.message, patience)
         except (Error, Interrupted) as error:
             in_doubt |= patience.ended_in_doubt
-            if not in_doubt and not isinstance(error, TransactionAborted | Unavailable | Interrupted):
+            if not in_doubt and not isinstance(error, TransactionAborted | Unavailable | Interrupted | WrongEdition):
                 raise
             aborted = yield from self._abort(transaction, error)
             self._aborted = None
@@ -450,7 +452,7 @@ class Session:
     def _roll_back(self, transaction: Transaction, body: bytes) -> Steps[Reply | None]:
         """No COMMIT was sent, so the transaction is over for the application even if no node hears of it."""
         try:
-            reply = yield from self._send(body, Patience(_CLEANUP_SECONDS), self._token)
+            reply = yield from self._send(body, Patience(_CLEANUP_SECONDS), self._token, only_ends=True)
         except (Lost, Interrupted, Error) as error:
             yield from self._abort(transaction, error)
             self._aborted = None
@@ -493,6 +495,8 @@ class Session:
         """Ends the transaction, and returns the error for the application."""
         if isinstance(error, TransactionAborted):
             aborted = error
+        elif isinstance(error, WrongEdition):
+            aborted = TransactionAborted(f"the transaction was rolled back: {error}")
         else:
             cause = "canceled" if isinstance(error, Interrupted) else "unavailable"
             aborted = TransactionAborted(f"the transaction was rolled back: {error}", cause)
@@ -502,14 +506,14 @@ class Session:
         with contextlib.suppress(Error, Interrupted):  # the leader also ends it when another write waits
             yield from within(seconds, self._discard(transaction, Patience(self.settings.failover_timeout)))
             self._unsettled = None
-        return aborted
+        return error if isinstance(error, WrongEdition) else aborted
 
     def _discard(self, transaction: Transaction, patience: Patience) -> Steps[str]:
         """Rolls the transaction back, even if its BEGIN has not arrived yet. Returns why it had ended."""
         query = "&close" + transaction.identity
         while True:
             try:
-                reply = yield from self._send(b"", patience, transaction.token_outside, query)
+                reply = yield from self._send(b"", patience, transaction.token_outside, query, only_ends=True)
                 if reply.cause not in ("unavailable", "locked"):
                     return reply.cause or "disconnect"
                 yield from patience.wait("there is no leader")
@@ -541,7 +545,7 @@ class Session:
                 except Lost as error:
                     cause, why = None, str(error)
                     break
-                except Unavailable:
+                except (Unavailable, WrongEdition):
                     raise
                 except Error as error:
                     raise TransactionAborted(

@@ -19,7 +19,7 @@ _SWITCHES = {"on": True, "true": True, "1": True, "yes": True, "off": False, "fa
 _MODES = ("deferred", "immediate", "exclusive", "concurrent", "read_committed")
 _OPTIONS = (
     "failover_timeout statement_timeout level replay transaction_mode foreign_keys foreign_keys_after_script "
-    "defer_rowid_error ca cert key"
+    "defer_rowid_error edition ca cert key"
 ).split()
 _MALFORMED = (
     "the URL must look like rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001/DATABASE, or begin with rqlites:// "
@@ -50,6 +50,7 @@ class Settings:
     foreign_keys: bool | None  # None: as the database has it
     foreign_keys_after_script: str
     defer_rowid_error: bool
+    edition: int | None  # that the database must have
 
     @property
     def prefix(self) -> str:
@@ -99,6 +100,8 @@ def _settings(match: re.Match[str], overrides: Mapping[str, object]) -> Settings
     after_script = options.get("foreign_keys_after_script", "guard").lower()
     if after_script not in ("guard", "keep", "restore"):
         raise InterfaceError("foreign_keys_after_script must be one of guard, keep, restore")
+    if options.get("edition", "1") not in ("1", "2"):
+        raise InterfaceError("edition must be 1 or 2")
     files = [options.get(name) for name in ("ca", "cert", "key")]
     uses_tls = scheme.lower() == "rqlites"
     if any(files) and not uses_tls:
@@ -121,6 +124,7 @@ def _settings(match: re.Match[str], overrides: Mapping[str, object]) -> Settings
         foreign_keys=_switch("foreign_keys", options["foreign_keys"]) if "foreign_keys" in options else None,
         foreign_keys_after_script=after_script,
         defer_rowid_error=_switch("defer_rowid_error", options.get("defer_rowid_error", "off")),
+        edition=int(options["edition"]) if "edition" in options else None,
     )
 
 

@@ -16,19 +16,17 @@ import contextlib
 import warnings
 from collections.abc import Awaitable, Callable, Iterable
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from . import _url
 from ._cluster import Patience
 from ._connection import LEGACY_TRANSACTION_CONTROL, BaseConnection, BaseCursor
 from ._errors import Error, OutcomeUnknown
-from ._http import Steps
+from ._http import Steps, T
 from ._rows import Converters
 from ._session import Session
 from ._statement import Parameters
 from ._streams import StreamTransport
-
-T = TypeVar("T")
 
 
 async def connect(
@@ -43,6 +41,7 @@ async def connect(
     """Takes the arguments of rqlitepp.connect()."""
     session = Session(_url.parse(url, options))
     connection = Connection(session, isolation_level, autocommit, converters or {}, detect_types)
+    connection._transport = StreamTransport(session.settings)
     try:
         await connection._run(connection._connect())
     except BaseException:
@@ -102,16 +101,7 @@ class Cursor(BaseCursor):
 class Connection(BaseConnection):
     """The result of connect(). Tasks may share it, but then also share its transaction."""
 
-    def __init__(
-        self,
-        session: Session,
-        isolation_level: str | None,
-        autocommit: int,
-        converters: Converters,
-        detect_types: int = 0,
-    ) -> None:
-        super().__init__(session, isolation_level, autocommit, converters, detect_types)
-        self._transport = StreamTransport(session.settings)
+    _transport: StreamTransport
 
     def cursor(self) -> Cursor:
         """Returns a new cursor, which shares this connection's transaction."""

@@ -8,7 +8,7 @@ import importlib
 import warnings
 from collections.abc import Callable
 from types import SimpleNamespace
-from typing import Any, TypeAlias, TypeVar, cast
+from typing import Any, TypeAlias, cast
 
 from sqlalchemy import event, exc, pool
 from sqlalchemy.dialects.sqlite.base import SQLiteDialect, SQLiteExecutionContext
@@ -18,13 +18,12 @@ from sqlalchemy.util import await_only
 import rqlitepp
 
 from . import _compatibility, _foreign_keys, _insert_id, _read_committed, _url
-from ._http import Steps
+from ._http import Steps, T
 from ._session import Session
 from ._sqlalchemy import plain, values, writes
 from ._sqlalchemy.ddl import RqliteDDLCompiler, TypeCompiler
 from ._streams import StreamTransport
 
-T = TypeVar("T")
 # SQLAlchemy declares the objects of any driver, but passes only ours. mypy still checks their attributes.
 _Connection: TypeAlias = rqlitepp.Connection | Any
 _Cursor: TypeAlias = rqlitepp.Cursor | Any
@@ -146,6 +145,8 @@ class Dialect(SQLiteDialect):
         return [address], {"autocommit": False, **options}
 
     def connect(self, *arguments: Any, **options: Any) -> Any:
+        if str(options.get("edition")) == "2" and options.get("transaction_mode") is None:
+            options["transaction_mode"] = _read_committed.MODE
         connection = super().connect(*arguments, **options)
         # A concurrent transaction has no lastrowid, and with asyncio a result cannot ask for it later.
         self.favor_returning_over_lastrowid = self.is_async and connection.isolation_level == "CONCURRENT"

@@ -2,15 +2,13 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 from django.db import DEFAULT_DB_ALIAS, Error, connections, transaction
 
 import rqlitepp
 
 from .._cluster import Patience
-
-T = TypeVar("T")
+from .._http import T
 
 
 def run_transaction(function: Callable[[], T], using: str = DEFAULT_DB_ALIAS) -> T:

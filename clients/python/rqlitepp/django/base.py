@@ -123,7 +123,8 @@ class DatabaseValidation(BaseDatabaseValidation):
 
 def _mode_of(settings: Mapping[str, Any]) -> str | None:
     mode = settings["OPTIONS"].get("transaction_mode")
-    return None if mode is None else str(mode).upper().replace("_", " ")
+    default = _read_committed.MODE if str(settings["OPTIONS"].get("edition")) == "2" else None
+    return default if mode is None else str(mode).upper().replace("_", " ")
 
 
 class DatabaseIntrospection(introspection.DatabaseIntrospection):
@@ -194,10 +195,8 @@ class DatabaseWrapper(base.DatabaseWrapper):
         if mode is not None and mode not in self.transaction_modes:
             raise ImproperlyConfigured("transaction_mode must be one of " + ", ".join(sorted(self.transaction_modes)))
         self.transaction_mode = mode
-        options.pop("transaction_mode", None)
-        options.pop(_compatibility.OPTION, None)
-        options.pop("tls", None)
-        options.pop("init_command", None)
+        for name in ("transaction_mode", _compatibility.OPTION, "tls", "init_command"):
+            options.pop(name, None)
         return {"url": url_of(self.settings_dict), "foreign_keys": True, **options}
 
     @async_unsafe  # type: ignore[untyped-decorator]
