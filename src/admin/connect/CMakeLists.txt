@@ -1,0 +1,1 @@
+component(connect COLD DEPS base web)
