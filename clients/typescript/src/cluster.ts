@@ -1,5 +1,5 @@
 import { type Deadline, untilAborted } from "./deadline";
-import { asError, GaveUp, INTERRUPTED, Lost, RqliteError, StaleToken, UNAVAILABLE } from "./errors";
+import { asError, GaveUp, INTERRUPTED, Lost, RqliteError, StaleToken, UNAVAILABLE, WrongEdition } from "./errors";
 import type { Response } from "./http";
 import { ConnectTimeout, type Link, type Request } from "./link";
 import { Choice } from "./probes";
@@ -63,6 +63,7 @@ function failureOf(request: Request, { status, cause, effect }: Response, deadli
   if (cause === "stale") return new StaleToken(text, "SQLITE_ERROR");
   if (cause === "locked") return new RqliteError(text, "SQLITE_BUSY");
   if (isTransient) return new Error(text);
+  if (status === 412 && request.target.includes("&edition=")) return new WrongEdition(text, UNAVAILABLE);
   if (status !== 401) return new RqliteError(text, STATUS_CODES[status] ?? "SQLITE_ERROR");
   return new RqliteError(
     "unauthorized: check the user, the password and the user's permissions for this database",

@@ -55,6 +55,9 @@ export class GaveUp extends RqliteError {}
 /** The token is too old for the server to rule out a duplicate. */
 export class StaleToken extends RqliteError {}
 
+/** The database lacks the edition that the URL requires. The request was not executed. */
+export class WrongEdition extends RqliteError {}
+
 /** A node may have received the request, but there is no complete response. Applications never see this. */
 export class Lost extends Error {
   override readonly name = "Lost";

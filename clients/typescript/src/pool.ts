@@ -19,7 +19,7 @@ export class Pool {
   closed = false;
   readonly #slots: Record<Purpose, Slots>;
   readonly #idle: Session[] = [];
-  #template = { token: "", owesForeignKeys: false, foreignKeys: "" }; // the settings of the client's PRAGMAs
+  #template: [token?: string, owesForeignKeys?: boolean, foreignKeys?: string] = []; // from the client's PRAGMAs
 
   constructor(
     private readonly settings: Settings,
@@ -34,17 +34,12 @@ export class Pool {
     this.checkOpen();
     await this.#slots[purpose].take(signal);
     const template = this.#template;
-    const { token, owesForeignKeys, foreignKeys } = template;
-    const session = this.#idle.pop() ?? new Session(this.settings, this.unsettled, token, owesForeignKeys, foreignKeys);
+    const session = this.#idle.pop() ?? new Session(this.settings, this.unsettled, ...template);
     const release = () => {
       let isReusable = !session.hasRunPragma && template === this.#template;
       if (purpose === "pragma" && !session.inTransaction) {
         this.#closeIdle();
-        this.#template = {
-          token: session.token,
-          owesForeignKeys: session.owesForeignKeys,
-          foreignKeys: session.foreignKeys,
-        };
+        this.#template = [session.token, session.owesForeignKeys, session.foreignKeys];
         session.hasRunPragma = false;
         isReusable = true;
       }

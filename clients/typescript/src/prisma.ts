@@ -25,10 +25,10 @@ export class PrismaRqlite extends PrismaLibSql {
 
   constructor(config: Arguments[0], options?: Options) {
     super(config, options);
-    this.#config = config;
+    this.#config = { ...config, url: withDefaultMode(config.url) };
     this.#options = options;
     // An invalid URL is reported by connect().
-    const takeTurns = options?.takeTurns ?? !/[?&]transaction_mode=read_committed\b/i.test(config.url);
+    const takeTurns = options?.takeTurns ?? !/[?&]transaction_mode=read_committed\b/i.test(this.#config.url);
     this.#turns = takeTurns ? new Turns() : undefined;
   }
 
@@ -82,6 +82,13 @@ class AdapterFactory extends PrismaLibSql {
   override createClient(): Partial<Client> {
     return this.client;
   }
+}
+
+/** Prisma drops no locking clause, so edition 2 gives it READ COMMITTED. */
+function withDefaultMode(url: string): string {
+  const options = new URLSearchParams(/\?.*/s.exec(String(url).trim())?.[0]);
+  if (options.get("edition") !== "2" || options.has("transaction_mode")) return url;
+  return `${String(url).trim()}&transaction_mode=read_committed`;
 }
 
 /** SQL that cannot be parsed fails without effect, and that error must pass through Prisma's adapter. */

@@ -33,6 +33,7 @@ interface Fields {
   raft_index?: bigint;
   request_number?: bigint;
   term?: bigint;
+  edition?: bigint;
 }
 
 export class Reply {
@@ -46,6 +47,7 @@ export class Reply {
   readonly cause: string;
   readonly term: number;
   readonly wasLogged: boolean;
+  readonly confirmsEdition: boolean;
 
   /** Without arguments: the success of a statement that needed no request. */
   constructor(
@@ -62,6 +64,7 @@ export class Reply {
     this.cause = fields.cause ?? "";
     this.term = Number(fields.term ?? 0);
     this.wasLogged = Boolean(fields.raft_index);
+    this.confirmsEdition = Boolean(fields.edition);
   }
 
   static parse(body: Spool, requestNumber: number): Reply | Lost {

@@ -14,7 +14,9 @@ import {
   Lost,
   OUTCOME_UNKNOWN,
   StaleToken,
+  UNAVAILABLE,
   unknownOutcome,
+  WrongEdition,
 } from "./errors";
 import { randomId } from "./ids";
 import { Link } from "./link";
@@ -29,6 +31,7 @@ const REPEAT = "&repeat"; // marks a resend or a replay
 // The server can check a write for at least five minutes after it has issued the token.
 const TOKEN_RENEWAL_MS = 60_000;
 const RECORD_MS = 240_000;
+const TOO_OLD = "the server is too old for edition=2, and has ignored it; upgrade all nodes, or remove the option";
 
 /** Writes with an unknown outcome: idempotency keys and transactions. The sessions of a pool share them. */
 export type Unsettled = Set<string | TransactionRecord>;
@@ -38,6 +41,7 @@ interface RequestOptions {
   query?: string;
   key?: string;
   into?: Spool;
+  onlyEnds?: boolean; // a transaction, which must be possible in any edition
 }
 
 /**
@@ -145,9 +149,10 @@ export class Session {
 
   /** Returns a failure instead of throwing it, because every caller has to classify it. */
   async #request(deadline: Deadline, statements: Bound[], options: RequestOptions = {}): Promise<Reply | Error> {
-    const { token = this.token, query = "", key, into = new Spool() } = options;
+    const { token = this.token, query = "", key, into = new Spool(), onlyEnds } = options;
+    const edition = this.settings.edition && !onlyEnds ? `&edition=${this.settings.edition}` : "";
     const target =
-      `${this.settings.prefix}/db/session?exact&raft_index&timeout=24h&level=${this.settings.level}${query}` +
+      `${this.settings.prefix}/db/session?exact&raft_index&timeout=24h&level=${this.settings.level}${edition}${query}` +
       `&request_number=${++this.#requestNumber}${token && `&session=${token}`}`;
     const body = statements.length > 0 ? `[${statements.map(({ json }) => json)}]` : "";
     const failure = await this.#cluster.send(deadline, this.#link, { target, body, key, into }).catch(asError);
@@ -179,11 +184,12 @@ export class Session {
     const setup = this.token && !this.owesForeignKeys ? [] : bind(`PRAGMA foreign_keys=${value}`);
     for (;;) {
       const reply = await this.#request(deadline, setup);
-      if (reply instanceof Reply && !reply.code) {
+      if (reply instanceof Reply) {
+        if (reply.code) throw reply.error();
+        if (this.settings.edition === "2" && !reply.confirmsEdition) throw new WrongEdition(TOO_OLD, UNAVAILABLE);
         this.owesForeignKeys = false;
         return this.#accept(reply);
       }
-      if (reply instanceof Reply) throw reply.error();
       if (!(reply instanceof Lost)) throw reply;
       await deadline.wait(reply.message);
     }
@@ -249,7 +255,7 @@ export class Session {
     for (;;) {
       const query = this.#queryIn(tx, !tx.hasBegun || tx.holdsNothing);
       const reply = await this.#request(deadline, statements, { query, into });
-      if (reply instanceof GaveUp) return abort(reply);
+      if (reply instanceof GaveUp || reply instanceof WrongEdition) return abort(reply);
       if (reply instanceof Lost) {
         await this.#replayAfter(deadline, tx, "", reply.message).catch(abort);
       } else if (!(reply instanceof Reply)) {
@@ -278,7 +284,7 @@ export class Session {
   async #commit(deadline: Deadline, tx: TransactionRecord, statement: Bound): Promise<Reply> {
     let inDoubt = false;
     for (;;) {
-      const reply = await this.#request(deadline, [statement], { query: inDoubt ? REPEAT : "" });
+      const reply = await this.#request(deadline, [statement], { query: inDoubt ? REPEAT : "", onlyEnds: true });
       if (!(reply instanceof Reply)) {
         inDoubt ||= reply instanceof Lost || deadline.endedInDoubt;
         if (!inDoubt && !(reply instanceof GaveUp)) throw reply;
@@ -315,7 +321,9 @@ export class Session {
 
   /** Succeeds even if no node receives it, because no COMMIT was sent. */
   async #rollBack(signal: AbortSignal | undefined, tx: TransactionRecord, statement: Bound): Promise<Reply> {
-    const reply = await withTimeout(CLEANUP_MS, signal, (brief) => this.#request(this.#deadline(brief), [statement]));
+    const reply = await withTimeout(CLEANUP_MS, signal, (brief) =>
+      this.#request(this.#deadline(brief), [statement], { onlyEnds: true }),
+    );
     if (reply instanceof Reply && reply.cause !== "unavailable") return this.#accept(reply);
     await this.#abort(signal, tx, aborted("unavailable", "")); // another node may still reach the leader
     this.#aborted = undefined;
@@ -346,7 +354,7 @@ export class Session {
       const other = new Session(this.settings);
       void other.#tryToDiscard(undefined, tx).then(() => other.close());
     }
-    return failure;
+    return why instanceof WrongEdition ? why : failure;
   }
 
   /** It may fail, because the leader also ends the transaction when another write waits. */
@@ -356,8 +364,9 @@ export class Session {
 
   /** Rolls the transaction back, even if its BEGIN has not arrived yet. Returns why it had ended. */
   async #discard(deadline: Deadline, tx: TransactionRecord): Promise<string> {
+    const options = { token: tx.tokenOutside, query: `&close${tx.identity}`, onlyEnds: true };
     for (;;) {
-      const reply = await this.#request(deadline, [], { token: tx.tokenOutside, query: `&close${tx.identity}` });
+      const reply = await this.#request(deadline, [], options);
       if (reply instanceof Lost) await deadline.wait(reply.message);
       else if (!(reply instanceof Reply)) throw reply;
       else if (["unavailable", "locked"].includes(reply.cause)) await deadline.wait("there is no leader");
@@ -396,7 +405,7 @@ export class Session {
     for (const [i, step] of tx.history.entries()) {
       const query = this.#queryIn(tx, i === 0) + step.context + REPEAT;
       const reply = await this.#request(deadline, step.statements, { query });
-      if (reply instanceof GaveUp) throw reply;
+      if (reply instanceof GaveUp || reply instanceof WrongEdition) throw reply;
       if (reply instanceof Lost) return this.#replayAfter(deadline, tx, "", reply.message);
       if (!(reply instanceof Reply)) {
         throw aborted(cause, `the transaction was lost, and its replay failed: ${reply.message}`);

@@ -8,7 +8,7 @@ const URL_PATTERN = /^rqlite(s?):\/\/(?:([^/?#]*)@)?([^/?#@]+)(?:\/([^/?#@]*)\/?
 const HOST_PATTERN = /^(\[[0-9a-f:.]+\]|[\w.-]+)(?::(\d{1,5}))?$/i;
 const OPTIONS = (
   "failover_timeout statement_timeout level replay transaction_mode foreign_keys foreign_keys_after_script " +
-  "ca cert key"
+  "ca cert key edition"
 ).split(" ");
 const MODES = ["deferred", "immediate", "exclusive", "concurrent", "read_committed"];
 const UNITS_MS: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
@@ -31,6 +31,7 @@ export interface Settings {
   foreignKeys: boolean;
   foreignKeysAfterScript: string;
   transactionMode: string | undefined;
+  edition: string | undefined; // that the database must have
 }
 
 type Options = Map<string, string>;
@@ -58,6 +59,7 @@ export function parseUrl(url: string): Settings {
     foreignKeys: isOn(options, "foreign_keys"),
     foreignKeysAfterScript: choice(options, "foreign_keys_after_script", ["guard", "keep", "restore"]) ?? "guard",
     transactionMode: choice(options, "transaction_mode", MODES),
+    edition: choice(options, "edition", ["1", "2"]),
   };
 }
 

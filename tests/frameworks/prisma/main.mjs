@@ -23,7 +23,7 @@ const lockAndDeposit = (tx) => tx.$queryRaw`SELECT id FROM Account FOR UPDATE`.t
 await Promise.all([1, 2].map(() => db.$transaction(lockAndDeposit)));
 
 // Beside the holder of the write lock, queries and transactions that only read do not wait.
-const url = process.env.DATABASE_URL.replace("&transaction_mode=read_committed", "");
+const url = process.env.DATABASE_URL.replace("&edition=2", "");
 const serializable = new PrismaClient({ adapter: new PrismaRqlite({ url }) });
 await db.$transaction(async (tx) => {
   await deposit(tx);
@@ -38,6 +38,11 @@ await db.$transaction(async (tx) => {
   }
 });
 await serializable.$disconnect();
+
+// In edition 2, transactions on different rows overlap without a mode in the URL.
+const lockEntry = (tx) => tx.$queryRaw`SELECT id FROM Entry LIMIT 1 FOR UPDATE SKIP LOCKED`;
+const locked = await db.$transaction(async (tx) => [...(await lockEntry(tx)), ...(await db.$transaction(lockEntry))]);
+assert.equal(new Set(locked.map(({ id }) => id)).size, 2);
 
 await assert.rejects(
   db.$transaction((tx) => deposit(tx).then(() => Promise.reject(new Error("abandoned")))),

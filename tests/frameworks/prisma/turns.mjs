@@ -1,4 +1,4 @@
-// Without transaction_mode=read_committed, the transactions and writes of one client take turns.
+// In every mode except read_committed, the transactions and writes of one client take turns.
 
 import assert from "node:assert/strict";
 import timers from "node:timers/promises";
@@ -8,7 +8,7 @@ import { PrismaClient } from "./client.mjs";
 const limits = { maxWait: 60_000, timeout: 60_000 };
 
 function connect(mode, options) {
-  const url = process.env.DATABASE_URL.replace("&transaction_mode=read_committed", mode && `&transaction_mode=${mode}`);
+  const url = process.env.DATABASE_URL.replace("&edition=2", mode && `&edition=2&transaction_mode=${mode}`);
   return new PrismaClient({ adapter: new PrismaRqlite({ url }, options), transactionOptions: limits });
 }
 
