@@ -729,7 +729,7 @@ def test_only_what_may_have_committed_has_an_unknown_outcome():
 
 def set_edition(cluster, edition):
     cluster.leader().execute(f"PRAGMA edition={edition}")
-    assert cluster.leader().rows("PRAGMA edition") == [[edition]]
+    wait_for(lambda: all(node.rows("PRAGMA edition", "none") == [[edition]] for node in cluster.live()), "the edition")
 
 
 @contextlib.contextmanager
@@ -795,36 +795,49 @@ def test_a_change_of_the_edition_stops_an_open_connection():
         assert stored(cluster) == ["before 2", "after 2", "before 1", "after 1"]
 
 
-def test_a_change_of_the_edition_ends_a_transaction_without_a_replay():
+def test_a_refusal_of_the_edition_ends_a_transaction():
     with scenario_in_edition_2() as (cluster, proxy, _), Driver(f"rqlite://{proxy.hosts}?edition=2") as driver:
-        for begin, is_lost in (("BEGIN READ COMMITTED", False), ("BEGIN", False), ("BEGIN", True)):
-            driver.run(begin)
-            driver.run("SELECT count(*) FROM t")
-            if is_lost:  # so the replay meets the other edition
-                proxy.inject("INSERT", "lose_request", lambda: set_edition(cluster, 1))
-            else:
-                set_edition(cluster, 1)
+        for before in (["BEGIN"], ["BEGIN READ COMMITTED", "SELECT count(*) FROM t"]):
+            for sql in before:
+                driver.run(sql)
+            set_edition(cluster, 1)
+            proxy.requests.clear()
             response = driver.ask({"sql": INSERT, "parameters": ["refused"]})
-            assert is_wrong_edition(response), (begin, is_lost, response)
+            assert is_wrong_edition(response) and len(proxy.receivers("INSERT")) == 1, (before, response)
             set_edition(cluster, 2)
             assert driver.error(INSERT, "the rest") == ("TRANSACTION_ABORTED", False)
             driver.run("ROLLBACK")
             assert driver.run("SELECT count(*) FROM t")["rows"] == [[0]]
-        driver.run("BEGIN")
-        driver.run("SELECT count(*) FROM t")
-        set_edition(cluster, 1)
-        driver.run("ROLLBACK")
 
 
-def test_a_change_of_the_edition_does_not_hide_that_a_write_may_have_committed():
+def test_an_open_transaction_neither_writes_nor_is_replayed_in_another_edition():
+    """The server responds with 412 only while it has nothing of the transaction, so these errors are other ones."""
+    with scenario_in_edition_2() as (cluster, proxy, _), Driver(f"rqlite://{proxy.hosts}?edition=2") as driver:
+        for is_lost in (False, True):
+            set_edition(cluster, 2)
+            driver.run("BEGIN")
+            driver.run("SELECT count(*) FROM t")
+            if is_lost:
+                proxy.inject("INSERT", "lose_request", lambda: set_edition(cluster, 1))
+            else:
+                set_edition(cluster, 1)
+            driver.error(INSERT, "refused")
+            driver.run("ROLLBACK")
+            assert is_wrong_edition(driver.ask({"sql": INSERT, "parameters": ["retried"]})) and stored(cluster) == []
+
+
+def test_a_change_of_the_edition_does_not_hide_that_a_write_has_committed():
     with scenario_in_edition_2() as (cluster, proxy, _), Driver(f"rqlite://{proxy.hosts}?edition=2") as driver:
         proxy.inject("INSERT", "lose_response", lambda: set_edition(cluster, 1))
-        assert driver.error(INSERT, "autocommit") == ("OUTCOME_UNKNOWN", False)
+        driver.run(INSERT, "autocommit")
         set_edition(cluster, 2)
         driver.run("BEGIN")
         driver.run(INSERT, "transaction")
         proxy.inject("COMMIT", "lose_response", lambda: set_edition(cluster, 1))
-        assert driver.ask({"sql": "COMMIT", "parameters": []}).get("error") in (None, "OUTCOME_UNKNOWN")
+        driver.run("COMMIT")
+        set_edition(cluster, 2)
+        proxy.inject("INSERT", "lose_request", lambda: set_edition(cluster, 1))
+        driver.error(INSERT, "first sent in edition 2")
         assert stored(cluster) == ["autocommit", "transaction"]
 
 
