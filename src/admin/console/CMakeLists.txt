@@ -1,5 +1,5 @@
 component(console COLD DEPS base io text command raft sql auth http replica store transport cluster database transaction
-  hosting ops
+  hosting ops connect
   LIBS rq_console_pb dep_zlib TEST_DEPS test_support)
 messages(rq_console_pb console.proto rq_cluster_pb)
 

@@ -15,6 +15,7 @@
 #include "auth/sessions.h"
 #include "console/activity.h"
 #include "console/check.h"
+#include "console/connect_page.h"
 #include "console/live.h"
 #include "console/logouts.h"
 #include "console/members.h"
@@ -84,6 +85,7 @@ class Console final : public Part {
     }
     console::add_safety(around);
     console::add_plain_page(around);
+    console::add_connect_page(around);
     if (read_only_) around.api.keep_console_read_only();
     around.api.name_cookie_after([view = shared_->cluster] { return view->cluster_id(); });
     auth::Authority* const authority = is_main ? around.api.authority() : nullptr;  // `main` keeps the sessions

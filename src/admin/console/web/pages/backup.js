@@ -1,6 +1,7 @@
 // The database as a file: taken away, and brought back.
 import { theDatabase, api, can, effectOfError, inWords, isAbort, session } from "../lib/api.js";
 import { ask, notify } from "../lib/dialog.js";
+import { editionFindings, findingsHint } from "../lib/edition.js";
 import { effectOf, kConsequences } from "../lib/effect.js";
 import { el } from "../lib/el.js";
 import { save } from "../lib/save.js";
@@ -241,14 +242,17 @@ function restore(view) {
         return failureOfLoad(response, effect);
       })
       .catch(failureOfUpload);
+    const findings = failure ? [] : await editionFindings();
     input.disabled = false;
     state.hide();
     const done = `${file.name} was ${image ? "restored" : "loaded"}.`;
     if (session.user !== user) return;
     if (view.signal.aborted && failure) return notify(`${file.name}: ${failure.join(" ")}`, "bad");
+    if (view.signal.aborted && findings[0]) notify(findings[0], "warn");
     if (view.signal.aborted) return warning ? notify(`${done} ${warning}`, "warn") : notify(done);
     if (failure) return report(...failure);
     found.replaceChildren(el("p", { class: "badge good", text: "Done" }), el("p", { text: done }), ...hints(warning));
+    found.append(...findingsHint(findings));
     input.value = "";
   };
 

@@ -667,6 +667,7 @@ function parametersFor(tab, { offset }) {
 function changesSetting({ text, columns, error }) {
   const words = Array.from(tokens(text), (token) => token.text.toLowerCase());
   if (words[0] !== "pragma" || error !== undefined) return false;
+  if (words.includes("edition")) return false;
   if (words.some((word) => /(user|schema)_version|application_id|incremental_vacuum|optimize/.test(word))) return false;
   return words.includes("=") || (words.includes("(") && !columns);
 }

@@ -3,6 +3,7 @@ import { can, inWords } from "../lib/api.js";
 import { createTable } from "../lib/create.js";
 import { rowsOf, run } from "../lib/db.js";
 import { ask, notify } from "../lib/dialog.js";
+import { loadEdition } from "../lib/edition.js";
 import { el } from "../lib/el.js";
 import { plural } from "../lib/format.js";
 import { relations } from "../lib/relations.js";
@@ -14,7 +15,11 @@ import { copyText, inBytes } from "../lib/value.js";
 
 /** @param {import("../app.js").View} view */
 export async function show(view) {
-  const tables = await loadSchema({ signal: view.signal });
+  const [tables, edition] = await Promise.all([
+    loadSchema({ signal: view.signal }),
+    can("query") && loadEdition(view.signal),
+  ]);
+  if (edition) view.actions.append(el("span", { class: "badge", text: `Edition ${edition}` }));
   await new SchemaPage(view, tables).draw();
 }
 

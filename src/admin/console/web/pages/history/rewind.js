@@ -2,6 +2,7 @@
 // and then sends one request for exactly that index. The request is never retried, and it outlives the page.
 import { theDatabase, ApiError, api, effectOfError, inWords, isAbort } from "../../lib/api.js";
 import { ask, notify } from "../../lib/dialog.js";
+import { editionFindings, findingsHint } from "../../lib/edition.js";
 import { kConsequences } from "../../lib/effect.js";
 import { el } from "../../lib/el.js";
 import { pointText, zoned } from "../../lib/point.js";
@@ -122,9 +123,15 @@ export function rewindForm(signal, changed) {
     try {
       const { restored, warning } = await restore(query);
       const text = `Rewound to ${pointText(restored)}: ${restored.proven ? "proven" : "not proven"}.`;
+      const findings = await editionFindings();
       if (signal.aborted) notify(text);
+      if (signal.aborted && findings[0]) notify(findings[0], "warn");
       if (warning) notify(warning, "warn");
-      outcome.replaceChildren(el("p", { class: "badge good", text: "Done" }), el("p", { text }));
+      outcome.replaceChildren(
+        el("p", { class: "badge good", text: "Done" }),
+        el("p", { text }),
+        ...findingsHint(findings),
+      );
       element.reset();
     } catch (error) {
       const effect = effectOfError(error);
