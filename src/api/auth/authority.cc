@@ -413,9 +413,11 @@ void FileAuthority::open(const std::string& username, std::string_view before, s
     const std::lock_guard lock(mutex_);
     return store_;
   };
+  const std::uint64_t key = has_sessions() ? cluster_key_() : 0;
   const auto answer = [=, this, password = std::string(before), checked = users(), done = std::move(done)] {
     const auto signing = has_sessions() ? this->signing() : nullptr;
-    if (users() != checked)  // the file was reloaded meanwhile, and the password may have changed
+    // The file was reloaded meanwhile, and the password may have changed. Or a new cluster has got its secret.
+    if (users() != checked || (key != 0 && key != cluster_key_()))
       return who(username, password, [=, this](const Result<std::optional<User>>& user) {
         if (!user || !*user) return done(fail(Errc::Busy, "the users file was just reloaded; retry"));
         open(username, password, time, done);

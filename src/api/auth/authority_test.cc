@@ -96,6 +96,22 @@ TEST_F(AuthorityTest, ALoginAfterAReloadDoesNotFailWhileTheOldKeyIsBeingDerived)
   authority_.reset();
 }
 
+TEST_F(AuthorityTest, ALoginDoesNotFailWhileTheClusterGetsItsSecret) {
+  const SystemClock clock;
+  open(R"([{"username":"u","password":"p"}])");
+  Sessions& sessions = Sessions::of(*authority_);
+  std::atomic<std::uint64_t> key = 7;
+  sessions.allow(clock, [&, test = std::this_thread::get_id()] {
+    return std::this_thread::get_id() == test ? key.load() : key.exchange(8);
+  });
+  std::promise<Result<std::string>> done;
+  sessions.open("u", "p", std::chrono::seconds(60), [&](const Result<std::string>& token) { done.set_value(token); });
+  const Result<std::string> token = done.get_future().get();
+  ASSERT_TRUE(token) << token.error().text();
+  EXPECT_EQ(wait("u", *token).name(), "u");
+  authority_.reset();
+}
+
 TEST_F(AuthorityTest, ComputesAHashOnceAndRemembersBothAnswers) {
   open(kHashed);
   EXPECT_FALSE(authority_->identify("h", "secret"));
