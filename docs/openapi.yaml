@@ -255,6 +255,10 @@ paths:
           in: query
           description: A `BEGIN IMMEDIATE` waits as in that mode. The value is an earlier `generation`, or 0.
           schema: {type: integer, minimum: 0}
+        - name: edition
+          in: query
+          description: The edition that the database must have.
+          schema: {type: integer, enum: [1, 2]}
         - name: repeat
           in: query
           description: The request is a resend, or part of the replay of a transaction.
@@ -274,7 +278,11 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "409":
-          description: With `repeat`, the database was replaced after the token was issued.
+          description: With `repeat`, the database was replaced or changed its edition after the token was issued.
+          content:
+            text/plain: {schema: {type: string}}
+        "412":
+          description: The database does not have the edition of the parameter. Nothing was executed.
           content:
             text/plain: {schema: {type: string}}
         "413": {$ref: "#/components/responses/TooLarge"}
@@ -2038,6 +2046,7 @@ components:
         session_after: {type: string, description: The token for after a READ COMMITTED transaction that has no lock.}
         replay_context: {type: string, description: "With `replayable`, for a replay of this request."}
         feature_version: {type: integer, description: "With `request_number`, that of the database."}
+        edition: {type: integer, description: That of the request. Release 6 omits it.}
         generation: {type: integer, description: "With `request_number`. It changes when the database is replaced."}
         request_number: {type: integer, description: That of the request.}
         term: {type: integer, description: "With `request_number`, the Raft term of the node."}

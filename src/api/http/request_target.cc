@@ -142,6 +142,7 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   if (const std::string* id = pairs.find("transaction_id")) out.transaction_id = lower_case(*id);
   if (const std::string* term = pairs.find("transaction_term")) out.transaction_term = *term;
   if (const std::string* number = pairs.find("request_number")) out.request_number = *number;
+  if (const std::string* edition = pairs.find("edition")) out.edition = *edition;
   if (const std::string* generation = pairs.find("read_committed")) out.read_committed = *generation;
   if (const std::string* version = pairs.find("if_data_version")) out.if_data_version = *version;
   out.lock = flag("lock");

@@ -35,7 +35,7 @@ struct Parameters {
   std::string key, ver, fmt, tables, encoding, since;
   std::string tx;  // SqlTransaction::ticket; a word in lower case
   bool vacuum = false, compress = false;
-  std::optional<std::string> if_data_version;
+  std::optional<std::string> if_data_version, edition;
   std::optional<std::string> session, on_error, transaction_id, request_number, transaction_term, read_committed;
   bool close = false, brief = false, repeat = false, lock = false, replayable = false;
   std::string replay_context;

@@ -1,5 +1,7 @@
 #include "database/sql_permission.h"
 
+#include "sql/edition.h"
+
 namespace rq::database {
 
 auth::Caller admitted_caller(auth::Authority& users, std::string_view username, std::string_view password) {
@@ -16,6 +18,8 @@ std::chrono::milliseconds time_limit_of(const auth::Authority* users, std::strin
 
 void apply_credentials(pb::Request& request, auth::Authority* users, std::string_view username,
                        std::string_view password) {
+  request.set_may_set_edition(sql::sets_edition(request) &&
+                              (users == nullptr || admitted_caller(*users, username, password).may("databases")));
   if (users == nullptr) return;
   if (request.kind() != pb::Request::QUERY) return set_author(request, admitted_caller(*users, username, password));
   if (!users->has_had_table_grants()) return;  // saves hashing the secret again

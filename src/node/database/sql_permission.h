@@ -24,8 +24,8 @@ void set_author(Message& message, const auth::Caller& caller) {
   message.mutable_author()->set_token_id(caller.token_id());
 }
 
-// Gives a write its author, and limits a query to the granted tables unless its user has `query`. Every request of a
-// client passes through this before it runs. `users`: null without -auth.
+// Gives a write its author and pb::Request::may_set_edition, and limits a query to the granted tables unless its user
+// has `query`. Every request of a client passes through this before it runs. `users`: null without -auth.
 void apply_credentials(pb::Request& request, auth::Authority* users, std::string_view username,
                        std::string_view password);
 

@@ -24,10 +24,12 @@
 #include "http/idempotency_key.h"
 #include "http/replay_context.h"
 #include "relay/retry_rules.h"
+#include "services/required_edition.h"
 #include "session/permission.h"
 #include "session/refusal_rules.h"
 #include "session/resend.h"
 #include "sql/code_names.h"
+#include "sql/edition.h"
 
 namespace rq::services {
 namespace {
@@ -43,6 +45,8 @@ constexpr std::string_view kNoKeysYet =
 constexpr std::string_view kKeyNeedsOneStatement =
     "/db/session accepts Idempotency-Key only for one statement outside of a transaction; use /db/request";
 constexpr std::string_view kNoReplay = "the database was replaced after the token was issued; nothing was executed";
+constexpr std::string_view kNoReplayInOtherEdition =
+    "the edition of the database changed after the token was issued; nothing was executed";
 
 // What the client has chosen so that it can recover from a lost response.
 struct Recovery {
@@ -52,6 +56,7 @@ struct Recovery {
   std::optional<std::uint64_t> request_number;
   std::optional<std::uint64_t> read_committed;  // the generation that its queries have seen, or 0
   std::uint32_t feature_version = 0;
+  std::uint32_t edition = 0;  // that it requires; 0: any
 };
 
 using Origin = session::State::Origin;
@@ -59,7 +64,8 @@ using Origin = session::State::Origin;
 Origin origin_of(const database::Node& node, const store::Store& store) {
   const ledger::Registers registers = store.settings();
   if (executor::apply_rules(registers) < executor::kCountedLoads) return {};
-  return {replica::history_of_cluster(node.view().cluster_id()), executor::load_count(registers), store.applied()};
+  return {replica::history_of_cluster(node.view().cluster_id()), executor::load_count(registers), store.applied(),
+          executor::edition(registers)};
 }
 
 // pb::Session::load_count. For a token of another Raft group, it is one that no database has.
@@ -160,6 +166,10 @@ Result<Recovery> read_recovery(const http::Call& call, const store::Store& store
   RQ_TRY(recovery.read_committed, read_number("read_committed", call.target.parameters.read_committed));
   RQ_TRY(const auto term, read_number("transaction_term", call.target.parameters.transaction_term));
   recovery.transaction_term = Term{term.value_or(0)};
+  if (const std::optional<std::string>& text = call.target.parameters.edition) {
+    recovery.edition = sql::parse_edition(*text).value_or(0);
+    if (recovery.edition == 0) return fail(Errc::BadRequest, "edition must be 1 or 2");
+  }
   if (const std::optional<std::string>& id = call.target.parameters.transaction_id) {
     recovery.transaction = command::Ticket::parse(*id + "-" + std::to_string(store.applied().value));
     if (!recovery.transaction) return fail(Errc::BadRequest, "transaction_id must be 32 random hexadecimal digits");
@@ -221,9 +231,10 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     };
     if (recovery_.idempotency_key && (!is_one_request() || state.nesting.open()))
       return around_.api.respond_error(*exchange_, 400, kKeyNeedsOneStatement);
-    const bool begins_replay = parameters_.repeat && recovery_.transaction && !parameters_.close;
     const bool was_replaced = load_count_of(first_origin_, origin_).value_or(origin_.load_count) != origin_.load_count;
-    if (begins_replay && was_replaced) return around_.api.respond_error(*exchange_, 409, kNoReplay);
+    if (begins_replay() && was_replaced) return around_.api.respond_error(*exchange_, 409, kNoReplay);
+    if (begins_replay() && first_origin_.group != 0 && first_origin_.edition != origin_.edition)
+      return around_.api.respond_error(*exchange_, 409, kNoReplayInOtherEdition);
     if (was_pending_ && was_replaced) {
       state.pending.reset();
       state.aborted = command::kReplacedAfterBegin;
@@ -244,6 +255,14 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
   }
 
  private:
+  [[nodiscard]] bool begins_replay() const { return parameters_.repeat && recovery_.transaction && !parameters_.close; }
+
+  // The leader checks it again, because this node may not have applied a change yet.
+  [[nodiscard]] std::uint32_t required_edition() const {
+    return recovery_.edition == 0 && begins_replay() && first_origin_.group != 0 ? first_origin_.edition
+                                                                                 : recovery_.edition;
+  }
+
   [[nodiscard]] session::Client client_of(const http::Call& call, pb::Request::Kind permission) const {
     const unsigned thread = exchange_->net_thread;
     command::Options options = parameters_.options;
@@ -268,6 +287,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
             .locks = parameters_.lock,
             .may_yield = parameters_.replayable,
             .load_count = load_count_of(seen, origin_),
+            .edition = required_edition(),
             .since = checks_age ? first_origin_.index : Index{},
             .once_of = once_of(call),
             .net_thread = thread,
@@ -444,6 +464,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
       out.append(R"(,"generation":)").append(std::to_string(generation_of(origin_)));
       out.append(R"(,"term":)").append(std::to_string(store != nullptr ? store->term().value : 0));
     }
+    if (recovery_.edition != 0) out.append(R"(,"edition":)").append(std::to_string(recovery_.edition));
     if (parameters_.timings) {
       out += R"(,"time":)";
       append_json_double(out, std::chrono::duration<double>(around_.clock.now() - begun_).count());
@@ -502,8 +523,13 @@ class SessionRoute final : public Part {
     around.api.identify(call, [&around, recovery = *recovery, origin](http::Call& known, const http::May& may) {
       Result<session::State> state = read_state(known.target.parameters);
       if (!state) return around.api.respond_error(*known.exchange, 400, state.error().text());
-      std::make_shared<SessionCall>(around, known, session::widest_kind(may), *std::move(state), recovery, origin)
-          ->start();
+      // A refusal could not say what has become of an open transaction, or of an earlier attempt.
+      const bool may_refuse = state->ticket.empty() && !known.target.parameters.close &&
+                              !http::may_be_resend(recovery.idempotency_key, known.target.parameters);
+      const auto session = std::make_shared<SessionCall>(around, known, session::widest_kind(may), *std::move(state),
+                                                         recovery, origin);
+      if (recovery.edition == 0 || recovery.edition == origin.edition || !may_refuse) return session->start();
+      require_edition(around, known, may, recovery.edition, [session] { session->start(); });
     });
   }
 

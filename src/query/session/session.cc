@@ -14,6 +14,7 @@
 #include "base/spill.h"
 #include "command/counters.h"
 #include "session/resend.h"
+#include "sql/edition.h"
 
 namespace rq::session {
 namespace {
@@ -179,6 +180,8 @@ std::optional<Step> Session::next_step() {
     return plan_check(situation());
   if (!stopped_ && !rest().empty()) {
     if (task_ == Task::Describe) return plan_description(situation(), rest().front());
+    if (statements_.size() > 1 && sql::sets_edition(rest().front().facts))
+      return Step{.error = command::StatementError{.code = SQLITE_ERROR, .message = sql::kEditionNotAlone}};
     if (rest().front().kind == Kind::Begin && !state_.aborted.empty()) {
       if (!state_.ticket.empty() && state_.aborted == kCommitted) {
         Step question = plan(situation(), rest());  // only for its final rowid
@@ -243,6 +246,9 @@ void Session::identify(SqlCall& call) {
     if (!replayed_choices_.empty()) session.set_row_choices(replayed_choices_);
   }
   if (client_.load_count) session.set_load_count(*client_.load_count);
+  const bool may_be_stale = call.request.level() == pb::Request::NONE || call.request.level() == pb::Request::AUTO;
+  if (step_.mode != Mode::End && (session.writes() || !may_be_stale || step_.mode != Mode::Autocommit))
+    session.set_edition(client_.edition);
   // A second VACUUM does no harm, and it cannot share a transaction with its record.
   if (client_.once_of && session.writes() && step_.mode == Mode::Autocommit &&
       rest().front().facts.verb != Verb::Vacuum) {

@@ -46,6 +46,7 @@ struct Client {
   bool read_committed = false, locks = false;  // as in pb::Session, for the Python driver of Release 5
   bool may_yield = false;                      // pb::Session::may_yield
   std::optional<std::uint32_t> load_count;     // pb::Session::load_count
+  std::uint32_t edition = 0;                   // pb::Session::edition, except for stale reads
   Index since;                                 // pb::Session::since
   // Makes a write outside of a transaction idempotent. May be null; only for one statement, or is_one_batch().
   std::function<pb::Once(const pb::Request&)> once_of;

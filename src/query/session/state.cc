@@ -106,6 +106,7 @@ std::string token_of(const State& state) {
   token.set_group(state.origin.group);
   token.set_load_count(state.origin.load_count);
   token.set_index(state.origin.index.value);
+  if (state.origin.edition != 1) token.set_edition(state.origin.edition);
   token.set_next_step(state.next_step);
   const std::string bytes = token.SerializeAsString();
   return base64url(checksum(bytes) + bytes);
@@ -120,7 +121,7 @@ std::optional<State> state_of(std::string_view token) {
       !message.ParseFromArray(content.data(), static_cast<int>(content.size())))
     return std::nullopt;
   State state = load_with_last_settings(message);
-  state.origin = {message.group(), message.load_count(), Index{message.index()}};
+  state.origin = {message.group(), message.load_count(), Index{message.index()}, std::max(message.edition(), 1U)};
   state.next_step = message.next_step();
   return state;
 }

@@ -34,6 +34,7 @@ struct State {
     std::uint32_t group = 0;       // identifies the Raft group; 0: not known
     std::uint32_t load_count = 0;  // executor::load_count()
     Index index;                   // was committed by then; 0: not known
+    std::uint32_t edition = 1;
   };
 
   std::vector<Setting> settings;  // without the next three, which SQLite never sees

@@ -8,6 +8,7 @@
 
 #include "base/contain.h"
 #include "base/go_text.h"
+#include "sql/edition.h"
 #include "sql/fixed_time.h"
 #include "sql/heap_meter.h"
 #include "sql/parameters.h"
@@ -100,7 +101,10 @@ Result<std::unique_ptr<Connection>> Reader::connect() {
     }
     settings_version_ = version;
     row_locks_ = settings.row_locks;
+    edition_ = settings.edition;
   }
+  rq_set_edition(connection->handle(), static_cast<int>(edition_));
+  add_edition_check(*connection);
   RQ_CHECK(connection->run("PRAGMA query_only=1"));
   connection->set_authorizer(this);
   return connection;
@@ -137,6 +141,10 @@ int Reader::authorize(Connection& connection, int action, const char* first, con
       }
       if (first != nullptr && second == nullptr && same_name(first, kRowLocksPragma))
         return connection.answer_with(row_locks_query(row_locks_)), SQLITE_IGNORE;
+      if (first != nullptr && second == nullptr && same_name(first, kEditionPragma))
+        return connection.answer_with(edition_query(edition_)), SQLITE_IGNORE;
+      if (first != nullptr && second == nullptr && same_name(first, kEditionCheckPragma))
+        return connection.answer_with(kEditionCheckQuery), SQLITE_IGNORE;
       if (first != nullptr && second != nullptr) {
         if (auto answer = tuning_answer(first, second))
           return connection.answer_with(*std::move(answer)), SQLITE_IGNORE;
@@ -204,6 +212,11 @@ bool Reader::known_long(const pb::Request& request) const {
 
 Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, const RunOptions& options) {
   if (!options.keep_transaction) follow_settings();
+  if (request.session().edition() != 0 && request.session().edition() != edition_) {
+    outcome.error = kOtherEdition;
+    outcome.error_code = SQLITE_SCHEMA;
+    return Ran::Done;
+  }
   Budget budget{.max_steps = options.max_steps, .cancellation = options.cancellation};
   if (request.db_timeout_ns() > 0) {
     const SteadyTime now = clock_.now();

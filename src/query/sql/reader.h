@@ -105,6 +105,7 @@ class Reader final : private Authorizer {
   bool tainted_ = false;                // a PRAGMA changed the connection: it is replaced behind the request
   std::uint64_t settings_version_ = 0;  // of those that connection_ was made with
   bool row_locks_ = false;              // among them
+  std::uint32_t edition_ = 1;           // the same
   std::unordered_set<std::string> long_texts_;
   bool compiled_ = false;  // the statement that failed last had been compiled
 };

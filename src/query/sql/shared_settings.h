@@ -18,6 +18,7 @@ struct ConnectionSettings {
   std::uint64_t quota = 0;       // in bytes; 0: none
   std::uint32_t extensions = 0;  // the ID of the set that connections load (sql/extensions.h)
   bool row_locks = false;
+  std::uint32_t edition = 1;
 };
 
 inline constexpr const char* kRowLocksPragma = "row_locks";

@@ -100,7 +100,9 @@ int sqlite3WindowRewrite(Parse* parse, Select* select) {
 static int viewGetColumnNames(Parse* parse, Table* view) {
   const u32 work = meter.work;
   meter.work = 0;
+  const int edition = rq_set_edition(parse->db, 1); /* a failure must not depend on what is remembered either */
   const int rc = name_columns_charged(parse, view);
+  rq_set_edition(parse->db, edition);
   if (meter.work <= kWorkMax) meter.work = work;
   return rc;
 }

@@ -36,6 +36,8 @@ static int hook_needs_each_row(const struct sqlite3* db);
 static void report_clear(struct sqlite3* db, int schema);
 static void report_rename(struct sqlite3* db, const char* schema, const char* table);
 static void note_assignments(struct Parse* parse, const struct Table* table, const int* assigned);
+static int accepts_quoted_string(struct Parse* parse, int context);
+static int keeps_children(struct Parse* parse, struct Table* table);
 static const struct Table* hidden_table(struct sqlite3* db);
 static int omit_own_table(struct Parse* parse, struct Select* select);
 static const struct sqlite3_api_routines* api_of_extensions(const struct sqlite3_api_routines* api);
@@ -104,6 +106,7 @@ static float with_nan_of_x86(float result, float x, float y) {
 /* Later files use earlier ones. */
 #include "random.inc"
 #include "connection_state.inc"
+#include "edition.inc"
 #include "snapshot.inc"
 #include "extensions.inc"
 #include "first_rules.inc"

@@ -28,7 +28,8 @@
 ** 16. A statement whose plan may depend on a variable is compiled again after each sqlite3_clear_bindings().
 ** 17. A sync of many megabytes delays the syncs of the Raft log on the same disk.
 ** 18. Row locks need the keys that a statement probes and the rows that it returns, and choose its rowids.
-** 19. A preupdate hook changes the pages that some statements write. */
+** 19. A preupdate hook changes the pages that some statements write.
+** 20. Edition 2 has stricter rules for double quotes and DROP TABLE, but only for the statements of clients. */
 #ifndef RQ_SQLITE_ENGINE_H
 #define RQ_SQLITE_ENGINE_H
 
@@ -175,6 +176,13 @@ void rq_leave_own_tables(sqlite3* db, int before);
 /* Whether statements that are compiled from now on miss sqlite_rq_once in sqlite_schema and PRAGMA table_list. They can
 ** still read it by its name. Returns the previous setting. */
 int rq_hide_own_table(sqlite3* db, int on);
+
+/* For the statements that are compiled from now on (edition.inc). Returns the previous edition. */
+int rq_set_edition(sqlite3* db, int edition);
+/* While this is on, edition 2 accepts strings in double quotes in constraints, indexes and generated columns. */
+void rq_accept_stored_quotes(sqlite3* db, int on);
+/* While this is on, SQL can call the functions with which ALTER TABLE rewrites the schema. */
+void rq_allow_internal_functions(sqlite3* db, int on);
 
 /* Of a connection in a read transaction: pages of its database, bytes of one, and a part of one as the transaction sees
 ** it (an SQLite result code). */

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "executor/database_settings.h"
 #include "executor/settings.h"
 
 namespace rq::restore {
@@ -17,7 +18,7 @@ bool is_setting(std::string_view item) {
   const bool is_number = !value.empty() && value.find_first_not_of("0123456789") == std::string_view::npos;
   const std::string_view name = item.substr(0, equals);
   return (is_number || value == "fast") &&
-         (name == sql::kRowLocksPragma || executor::pragma_rule(name).writing == executor::Writing::Setting);
+         (executor::DatabaseSettings::has(name) || executor::pragma_rule(name).writing == executor::Writing::Setting);
 }
 
 }  // namespace
@@ -26,7 +27,12 @@ std::string settings_label(const ledger::Registers& registers) {
   std::string label;
   const auto add = [&label](const std::string& item) { label += (label.empty() ? "" : ",") + item; };
   if (executor::case_sensitive_like(registers)) add(std::string(executor::kCaseSensitiveLike) + "=1");
-  if (executor::row_locks(registers)) add(std::string(sql::kRowLocksPragma) + "=1");
+  const std::uint32_t edition = executor::edition(registers);
+  if (edition != 1) add("edition=" + std::to_string(edition));
+  if (edition != 1 && !executor::foreign_keys(registers)) add(std::string(executor::kForeignKeys) + "=0");
+  if (edition != 1 ? executor::is_explicit(registers, executor::EditionDefault::RowLocks)
+                   : executor::row_locks(registers))
+    add(std::string(sql::kRowLocksPragma) + (executor::row_locks(registers) ? "=1" : "=0"));
   executor::for_each_difference({}, registers, [&add](const std::string& sql) { add(sql.substr(kPragma.size())); });
   return label;
 }

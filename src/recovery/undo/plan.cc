@@ -4,6 +4,7 @@
 #include <set>
 
 #include "base/letters.h"
+#include "sql/edition.h"
 #include "sql/tokens.h"
 
 namespace rq::undo {
@@ -170,6 +171,17 @@ class Planner {
   std::set<std::string> trigger_owners_;  // in lower case
 };
 
+// Edition 2 does not create a table or index that has a string in double quotes.
+Result<> use_single_quotes(Workspace& workspace, Plan& plan, Report& report) {
+  for (Object& object : plan.create.objects) {
+    if ((object.type != "table" && object.type != "index") || !object.module.empty()) continue;
+    RQ_TRY(std::string fixed, sql::with_single_quotes(workspace.connection(), kBefore, object.sql));
+    if (fixed != object.sql) report.notes.push_back("the strings of " + object.description() + " get single quotes");
+    object.sql = std::move(fixed);
+  }
+  return {};
+}
+
 }  // namespace
 
 bool Plan::skips(std::string_view table) const {
@@ -216,6 +228,7 @@ Result<Plan> make_plan(Workspace& workspace, const Options& options, Report& rep
     report.notes.push_back("table " + name + " is skipped, and stays as it is");
   }
   RQ_CHECK(Planner(workspace, plan, report).run());
+  if (options.edition >= 2) RQ_CHECK(use_single_quotes(workspace, plan, report));
   return plan;
 }
 

@@ -28,6 +28,7 @@ struct Options {
   bool skip_conflicts = false;                             // omit the rows in conflict instead of the whole script
   bool trust_keys = false;                                 // rows with the same key are the same row
   bool foreign_keys = false, case_sensitive_like = false;  // the cluster's settings
+  std::uint32_t edition = 1;                               // of the database
   const sql::Cancellation* cancellation = nullptr;
   Trace* trace = nullptr;  // required: of all writes from `before` to `present`
 };

@@ -36,6 +36,7 @@ class Workspace {
   // Passes each row as a list of SQL expressions on one line, which give exactly its values.
   Result<> literal_rows(const std::string& sql, const Sink& visit);
   Result<std::string> collation(const char* state, const std::string& table, const std::string& column);
+  sql::Connection& connection() { return *connection_; }
 
  private:
   Result<> each_row(const std::string& sql, const std::function<Result<>(sql::Statement&)>& visit);

@@ -3,6 +3,7 @@
 #include "executor/settings.h"
 #include "sql/additions.h"
 #include "sql/captured_tables.h"
+#include "sql/edition.h"
 #include "sql/statement_facts.h"
 #include "sql/tuning.h"
 
@@ -15,6 +16,8 @@ constexpr std::string_view kTemporaryVirtual =
 constexpr std::string_view kPages = "sqlite_dbpage";
 constexpr std::string_view kOnceTable = "sqlite_rq_once";
 constexpr std::string_view kOwnTable = "the table sqlite_rq_once is written by rqlited alone";
+constexpr std::string_view kCheckInWrite =
+    "PRAGMA edition_check is a query, and cannot be part of a write or transaction";
 
 bool starts_with_name(std::string_view name, std::string_view lower_prefix) {
   return name.size() >= lower_prefix.size() && sql::same_name(name.substr(0, lower_prefix.size()), lower_prefix);
@@ -142,7 +145,11 @@ int Guard::pragma(sql::Connection& connection, const char* name, const char* val
   if (!value && sql::same_name(text(name), "database_list") && connection.additions().function_sql().stepping())
     return SQLITE_OK;
   const bool is_row_locks = rules_ >= kRowLocks && sql::same_name(text(name), sql::kRowLocksPragma);
-  const PragmaRule rule = is_row_locks ? PragmaRule{.writing = Writing::Setting} : pragma_rule(text(name));
+  const bool is_edition = rules_ >= kEditions && sql::same_name(text(name), sql::kEditionPragma);
+  if (rules_ >= kEditions && sql::same_name(text(name), sql::kEditionCheckPragma))
+    return connection.refuse(kCheckInWrite), SQLITE_DENY;
+  const PragmaRule rule = is_row_locks || is_edition ? PragmaRule{.writing = Writing::Setting}
+                                                     : pragma_rule(text(name));
   const bool stored = inside_ || storing_;
   connection.mark(kPragma);
   // Actions: they do something without a value, too.
@@ -151,6 +158,7 @@ int Guard::pragma(sql::Connection& connection, const char* name, const char* val
     if (rule.reading == Reading::Refused) connection.refuse(sql::why_refused(text(name)));
     if (rule.reading == Reading::Refused || (stored && rule.reading == Reading::Local)) return SQLITE_DENY;
     if (is_row_locks) return connection.answer_with(sql::row_locks_query(row_locks_)) ? SQLITE_IGNORE : SQLITE_DENY;
+    if (is_edition) return connection.answer_with(sql::edition_query(edition_)) ? SQLITE_IGNORE : SQLITE_DENY;
     if (private_view_ && sql::same_name(text(name), "journal_mode"))
       return connection.answer_with("SELECT 'wal' AS journal_mode") ? SQLITE_IGNORE : SQLITE_DENY;
     if (private_view_ && sql::same_name(text(name), "database_list"))

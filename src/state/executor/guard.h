@@ -39,6 +39,7 @@ class Guard final : public sql::Authorizer {
 
   void set_rules(std::uint32_t rules) { rules_ = rules; }  // settings.h
   void set_row_locks(bool on) { row_locks_ = on; }
+  void set_edition(std::uint32_t edition) { edition_ = edition; }
   void set_private_view() { private_view_ = true; }        // PRAGMAs don't show what it is made of
 
   // Of the statement compiled last, when it has the mark.
@@ -121,6 +122,7 @@ class Guard final : public sql::Authorizer {
   bool private_view_ = false;
   std::uint32_t rules_ = 1;
   bool row_locks_ = false;
+  std::uint32_t edition_ = 1;
   Control control_;
   Pragma pragma_;
   std::string created_, altered_;

@@ -23,34 +23,18 @@ using Drop = DroppedParents::Drop;
 
 bool checks_exactly(const Writer& writer) { return apply_rules(writer.settings()) >= kExactRebuildCheck; }
 
-// All values, row by row. `name` is bound to ?1, if the query has it.
-Result<Names> query(Writer& writer, const std::string& text, std::string_view name = {}) {
-  sql::Connection& connection = writer.connection();
-  Result<sql::Statement> statement = connection.prepare(text, sql::Connection::Reuse::Fresh);
-  if (!statement) return fail(writer.classify(connection.last_code(), statement.error()));
-  if (sqlite3_bind_parameter_count(statement->handle()) > 0)
-    sqlite3_bind_text(statement->handle(), 1, name.data(), static_cast<int>(name.size()), nullptr);
-  Names values;
-  int code = statement->step();
-  for (; code == SQLITE_ROW; code = statement->step())
-    for (int column = 0; column < sqlite3_column_count(statement->handle()); ++column)
-      values.emplace_back(statement->text(column));
-  if (code != SQLITE_DONE) return fail(writer.classify(code, connection.error(code)));
-  return values;
-}
-
 Result<bool> has_row(Writer& writer, const std::string& select, std::string_view name = {}) {
-  RQ_TRY(const Names rows, query(writer, "SELECT 1 FROM (" + select + ") LIMIT 1", name));
+  RQ_TRY(const Names rows, writer.query("SELECT 1 FROM (" + select + ") LIMIT 1", name));
   return !rows.empty();
 }
 
 Result<std::int64_t> count(Writer& writer, const std::string& what, const std::string& table) {
-  RQ_TRY(const Names rows, query(writer, "SELECT count(" + what + ") FROM main." + quoted_name(table)));
+  RQ_TRY(const Names rows, writer.query("SELECT count(" + what + ") FROM main." + quoted_name(table)));
   return std::stoll(rows.at(0));
 }
 
 Result<Names> columns_of(Writer& writer, const std::string& table) {
-  return query(writer, "SELECT name FROM pragma_table_info(?1, 'main') ORDER BY cid", table);
+  return writer.query("SELECT name FROM pragma_table_info(?1, 'main') ORDER BY cid", table);
 }
 
 bool contains(const Names& names, std::string_view name) {
@@ -63,7 +47,7 @@ Result<Drop> affected_children(Writer& writer, const std::string& parent) {
       "SELECT t.name, k.\"from\", k.on_delete FROM main.sqlite_schema t, pragma_foreign_key_list(t.name, 'main') k"
       " WHERE t.type = 'table' AND t.rootpage > 0 AND t.name <> ?1 COLLATE NOCASE AND k.\"table\" = ?1 COLLATE NOCASE"
       " AND k.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT') AND k.seq = 0 ORDER BY t.name, k.id";
-  RQ_TRY(const Names keys, query(writer, select, parent));
+  RQ_TRY(const Names keys, writer.query(select, parent));
   Drop affected;
   for (std::size_t i = 0; i < keys.size(); i += 3) {
     const std::string &child = keys.at(i), &column = keys.at(i + 1), &action = keys.at(i + 2);
@@ -148,9 +132,9 @@ Result<bool> has_unique_key(Writer& writer, const std::string& table) {
 // Whether a temporary table has rows, and most of the columns of `table` or a name derived from it.
 Result<bool> has_temporary_copy(Writer& writer, const std::string& table) {
   RQ_TRY(const Names own, columns_of(writer, table));
-  RQ_TRY(const Names tables, query(writer, "SELECT name FROM temp.sqlite_schema WHERE type = 'table'"));
+  RQ_TRY(const Names tables, writer.query("SELECT name FROM temp.sqlite_schema WHERE type = 'table'"));
   for (const std::string& candidate : tables) {
-    RQ_TRY(Names shared, query(writer, "SELECT name FROM pragma_table_info(?1, 'temp')", candidate));
+    RQ_TRY(Names shared, writer.query("SELECT name FROM pragma_table_info(?1, 'temp')", candidate));
     std::erase_if(shared, [&own](const std::string& name) { return !contains(own, name); });
     if (2 * shared.size() <= own.size() && !is_named_as_replacement(candidate, table)) continue;
     RQ_TRY(const bool filled, has_row(writer, "SELECT 1 FROM temp." + quoted_name(candidate)));
@@ -204,10 +188,9 @@ Result<Names> restorable_columns(Writer& writer, const DroppedParent& parent, Na
 
 // A table that the drop does not change, and that has the child's rows or is about to replace it. Empty: there is none.
 Result<std::string> find_child_copy(Writer& writer, const Drop& drop, const DroppedParent& parent) {
-  RQ_TRY(const Names tables, query(writer,
-                                   "SELECT name FROM main.sqlite_schema WHERE type = 'table' AND rootpage > 0 "
-                                   "AND name <> ?1 COLLATE NOCASE ORDER BY rowid DESC",
-                                   parent.name));
+  RQ_TRY(const Names tables, writer.query("SELECT name FROM main.sqlite_schema WHERE type = 'table' AND rootpage > 0 "
+                                          "AND name <> ?1 COLLATE NOCASE ORDER BY rowid DESC",
+                                          parent.name));
   for (const std::string& table : tables) {
     if (std::ranges::find(drop, table, &DroppedParent::child) != drop.end()) continue;
     RQ_TRY(const Names columns, columns_of(writer, table));
@@ -314,7 +297,7 @@ Result<bool> reads_child_copy(Writer& writer, const Drop& all, const DroppedPare
       return equal_but_case(other.child_now, source) || equal_but_case(other.name, source);
     };
     if (std::ranges::any_of(all, is_source)) continue;
-    const Result<Names> columns = query(writer, "SELECT name FROM pragma_table_info(?1)", source);
+    const Result<Names> columns = writer.query("SELECT name FROM pragma_table_info(?1)", source);
     if (!columns && columns.error().code != Errc::Sql) return fail(columns.error());
     RQ_TRY(const Names shared, restorable_columns(writer, parent, columns.value_or(Names())));
     if (!shared.empty()) return true;
@@ -348,10 +331,10 @@ Result<Drop> DroppedParents::examine_drop(Writer& writer, const std::string& tab
   RQ_TRY(const std::int64_t rows, count(writer, "*", table));
   if (rows == 0) return Drop();
   RQ_TRY(const Names newer,
-         query(writer,
-               "SELECT name FROM main.sqlite_schema WHERE type = 'table' AND rootpage > 0 AND rowid > (SELECT rowid "
-               "FROM main.sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE) ORDER BY rowid",
-               table));
+         writer.query(
+             "SELECT name FROM main.sqlite_schema WHERE type = 'table' AND rootpage > 0 AND rowid > (SELECT rowid "
+             "FROM main.sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE) ORDER BY rowid",
+             table));
   RQ_TRY(const bool copied, checks_exactly(writer) ? has_temporary_copy(writer, table) : false);
   Likeness closest = copied ? Likeness::Archive : Likeness::None;  // a rebuild only if the table is created again
   for (const std::string& candidate : newer) {

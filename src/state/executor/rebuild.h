@@ -1,4 +1,4 @@
-// Keeps a table rebuild from deleting child rows (docs/develop/sql.md#table-rebuilds).
+// Keeps a table rebuild from deleting child rows in edition 1 (docs/develop/sql.md#table-rebuilds).
 //
 // A migration copies a table, drops the original and renames the copy. If foreign keys are enforced, DROP TABLE runs
 // the ON DELETE actions of the tables that refer to it. Migration tools turn foreign keys off first, but many drivers

@@ -18,10 +18,12 @@
 #include "command/unit.h"
 #include "command/unit_parts.h"
 #include "executor/once.h"
+#include "executor/response_format.h"
 #include "executor/row_hooks.h"
 #include "executor/settings.h"
 #include "executor/supervised_run.h"
 #include "sql/additions.h"
+#include "sql/edition.h"
 #include "sql/statement_facts.h"
 #include "sql/tokens.h"
 
@@ -40,30 +42,6 @@ constexpr std::string_view kAfterTemporary = "a temporary object was refused; th
 constexpr std::size_t kNoMore = std::string_view::npos;
 // What a restart would decide anew, and on all tables rather than on those that this connection has used.
 constexpr const char* kOptimize = "PRAGMA optimize(0x10012)";
-
-// A stored response must be the same on all nodes, whichever encoders they have.
-sql::Format stored_format(const EntryRun& entry, const pb::Request& request, RequestRun::Answer answer) {
-  sql::Format format{.render = request.render() & ~static_cast<std::uint32_t>(command::kTimings),
-                     .describes = stores_session(request, entry.writer.settings())};
-  // With exact values, this bit only adds a field that Release 6 lacks.
-  if ((format.render & command::kExact) != 0) format.render &= ~static_cast<std::uint32_t>(command::kBlobArray);
-  // Under older rules, the error for a result above 1 GiB or for a late value that cannot be encoded is stored. So
-  // every node has to encode and count all rows, whatever its disk can take.
-  const bool bounded = apply_rules(entry.writer.settings()) >= kBoundedResponses;
-  format.limits.ignores_lack_of_room = !bounded;
-  if (answer == RequestRun::Answer::StoreOnly) {
-    format.limits.bytes_kept = entry.stored_bytes_max;
-    if (bounded) format.limits.bytes_max = entry.stored_bytes_max;
-  }
-  return format;
-}
-
-sql::Format client_format(const EntryRun& entry, const pb::Request& request) {
-  sql::Format format = sql::format_of(request, entry.encoders);
-  format.omits_insert_id = entry.omits_insert_id;
-  format.limits.bytes_max = entry.result_bytes_max;
-  return format;
-}
 
 void set_counters(Writer& writer, const command::Counters& counters) {
   writer.set_counters(counters.last_insert_rowid, counters.changes, counters.total_changes);
@@ -94,22 +72,26 @@ RequestRun::RequestRun(EntryRun& entry, std::uint32_t proposal, const pb::Reques
     : entry_(entry), writer_(entry.writer), proposal_(proposal), request_(request), outcome_(outcome),
       render_(answer != Answer::Discard), stored_(answer == Answer::Store || answer == Answer::StoreOnly),
       session_(request.has_session() && apply_rules(writer_.settings()) >= kSessions),
-      format_(stored_ ? stored_format(entry, request, answer) : client_format(entry, request)),
+      format_(response_format(entry, request, answer)),
       results_(outcome, format_),
       unit_(request.has_unit() && apply_rules(writer_.settings()) >= kTransactions), open_(entry.open) {
   if (open_ == nullptr) return;
   transaction_ = Transaction::Whole;
   names_.swap(open_->names);
   std::swap(dropped_, open_->dropped);
+  std::swap(dropped_tables_, open_->dropped_tables);
   change_begun_ = open_->change_begun;
 }
 
 Result<RequestRun::End> RequestRun::run() {
   rq_follow_first_rules(apply_rules(writer_.registers()) < 2 ? 1 : 0);
+  rq_accept_stored_quotes(writer_.connection().handle(), request_.load() ? 1 : 0);
   if (open_ == nullptr) writer_.discard_temporary();  // an earlier feature version may have left state there
   const Guard::Storing storing(writer_.guard(), stored_);
   const bool whole = request_.transaction() && !is_query();
   ledger::Registers settings = writer_.settings();
+  const std::uint32_t required = apply_rules(settings) >= kEditions ? request_.session().edition() : 0;
+  if (required != 0 && required != edition(settings)) rest_stopped_ = sql::kOtherEdition;
   const bool session = session_ && open_ == nullptr;
   const command::Counters of_cluster = counters_of(writer_);
   if (session) set_counters(writer_, command::counters_in(request_.session().counters()));
@@ -125,6 +107,7 @@ Result<RequestRun::End> RequestRun::run() {
   if (open_ != nullptr) {
     names_.swap(open_->names);
     std::swap(dropped_, open_->dropped);
+    std::swap(dropped_tables_, open_->dropped_tables);
     open_->change_begun = change_begun_;
     return End::Done;
   }
@@ -135,7 +118,7 @@ Result<RequestRun::End> RequestRun::run() {
     outcome_.counters = counters_of(writer_);
     set_counters(writer_, of_cluster);
   }
-  set_row_locks(settings, row_locks(writer_.settings()));
+  if (!entry_.dry) database_settings_.apply_to(settings);
   if (apply_rules(settings) >= kScopedSettings && !settings_kept_) writer_.restore_settings(settings);
   // For OnceTable::add(). The start of a result never spills, so this reads from memory.
   if (stored_ && command::results_size(outcome_) <= entry_.stored_bytes_max)
@@ -243,7 +226,8 @@ bool RequestRun::answer_if_stopped(const std::string& text) {
   // If it would have begun a transaction, the statements after it must not commit one by one instead.
   if ((sql::examine(text) & sql::kTransactionControl) != 0) rest_stopped_ = error;
   stop_transaction(error);
-  failure_ = {.code = stop != nullptr ? stopped_code(stop->reason) : SQLITE_INTERRUPT};
+  const int code = error == sql::kOtherEdition ? SQLITE_SCHEMA : SQLITE_INTERRUPT;
+  failure_ = {.code = stop != nullptr ? stopped_code(stop->reason) : code};
   answer_error({Errc::Sql, std::string(error)}, false);
   return true;
 }
@@ -511,6 +495,7 @@ Result<RequestRun::Went> RequestRun::run_piece(const std::string& text, std::str
     if (transaction_ == Transaction::User) transaction_ = Transaction::None;
     names_.clear();
     dropped_ = {};
+    dropped_tables_ = {};
     deferred_keys_ = {};
   }
   return done ? Went::Well : Went::Failed;
@@ -563,7 +548,11 @@ Result<> RequestRun::execute_alone(Piece& piece) {
     RQ_CHECK(writer_.rollback_to(0));
   }
   // Also behind an error: ON CONFLICT FAIL keeps what was done before it.
-  if (writer_.deferred_violation()) {
+  if (const Result<> checked = as_violation(std::exchange(dropped_tables_, {}).check(writer_)); !checked) {
+    piece.statement.reset();
+    if (!gives_up(checked.error())) RQ_CHECK(writer_.rollback_to(0));
+    done = checked;
+  } else if (writer_.deferred_violation()) {
     piece.statement.reset();
     RQ_CHECK(writer_.rollback_to(0));
     // As SQLite when its own commit fails: what the statement changed doesn't count, what its triggers did does.
@@ -610,6 +599,7 @@ Result<> RequestRun::step(Piece& piece) {
   // DeferredKeys must not see earlier executions of a cached statement, which differ between nodes.
   if (request_.load()) sqlite3_stmt_status(piece.statement.handle(), SQLITE_STMTSTATUS_FULLSCAN_STEP, 1);
   Result<> done = step_guarding_children(piece);
+  dropped_tables_.note_write(writer_);
   if (done && !piece.reads) done = note_write(piece);
   for (const std::string& table : writer_.guard().take_altered_inside()) {
     const bool shadow = before && std::ranges::find(before->uncaptured, table) != before->uncaptured.end();
@@ -633,6 +623,11 @@ bool RequestRun::guards_children() const {
 Result<> RequestRun::step_guarding_children(Piece& piece) {
   if ((piece.marks & (Guard::kAlters | Guard::kCreates)) == 0 || piece.reads || !guards_children())
     return step_statement(piece);
+  const std::string table(writer_.guard().altered());
+  if (edition(writer_.settings()) >= 2) {
+    RQ_CHECK(step_statement(piece));
+    return dropped_tables_.note_schema_change(writer_, table, sqlite3_sql(piece.statement.handle()));
+  }
   sql::TokenCursor tokens(sqlite3_sql(piece.statement.handle()));
   if (!tokens.take("drop")) {
     using Arrival = DroppedParents::Arrival;
@@ -641,7 +636,6 @@ Result<> RequestRun::step_guarding_children(Piece& piece) {
     return dropped_.note_arrival(writer_, arrival);
   }
   left_some_ = false;
-  const std::string table(writer_.guard().altered());
   using Place = DroppedParents::Place;
   const bool last = piece.last && static_cast<int>(number_) == request_.statements_size();
   const Place place = transaction_ != Transaction::None ? Place::Transaction : last ? Place::Last : Place::Autocommit;
@@ -661,7 +655,8 @@ Result<> RequestRun::as_violation(const Result<>& checked) {
 // After an error the transaction stays open.
 Result<> RequestRun::check_before_commit() {
   RQ_TRY(const bool violated, deferred_keys_.violated(writer_));
-  if (violated) return foreign_key_error();
+  if (violated && !dropped_tables_.checks_all_keys()) return foreign_key_error();
+  RQ_CHECK(as_violation(dropped_tables_.check(writer_)));
   return as_violation(dropped_.check_commit(writer_));
 }
 
@@ -827,6 +822,7 @@ Result<> RequestRun::end_user_transaction(bool keep) {
   names_.clear();
   trail_.clear();
   dropped_.end_transaction(keep);
+  dropped_tables_ = {};
   deferred_keys_ = {};
   wrote_alone_ = wrote_alone_ || keep;
   writer_.end_deferral();
@@ -852,8 +848,11 @@ Result<> RequestRun::to_savepoint(const std::string& name, bool roll_back) {
 // Whether the first statement of a text is the only one of the request.
 bool RequestRun::alone(bool last) const {
   if (!last || piece_of_text_ != 1 || request_.load()) return false;
-  for (int i = 0; i < request_.statements_size(); ++i)
-    if (i + 1 != static_cast<int>(number_) && !sql::is_over(request_.statements(i).sql())) return false;
+  for (int i = 0; i < request_.statements_size(); ++i) {
+    const pb::Statement& other = request_.statements(i);
+    if (i + 1 != static_cast<int>(number_) && !(session_ && other.has_setting()) && !sql::is_over(other.sql()))
+      return false;
+  }
   return true;
 }
 
@@ -868,7 +867,7 @@ Result<> RequestRun::set(const Guard::Pragma& pragma, bool last) {
     if (!done) return judge(writer_.connection().last_code());
     return {};
   }
-  if (sql::same_name(pragma.name, sql::kRowLocksPragma)) return switch_row_locks(pragma.value);
+  if (DatabaseSettings::has(pragma.name)) return set_for_database(pragma, last);
   const bool within = transaction_ != Transaction::None;
   if (sql::same_name(pragma.name, "defer_foreign_keys")) {
     // Alone it would end with its own commit.
@@ -891,17 +890,24 @@ Result<> RequestRun::set(const Guard::Pragma& pragma, bool last) {
   writer_.take_setting(pragma.name, pragma.value);
   lasts_ = true;
   settings_kept_ = scoped && !unit_ && !session_ && alone(last);
+  if (settings_kept_ && sql::same_name(pragma.name, kForeignKeys)) {
+    ledger::Registers settings = writer_.settings();
+    make_explicit(settings, EditionDefault::ForeignKeys);
+    writer_.restore_settings(settings);
+  }
   if (session_ && render_ && last && !is_execute()) show_setting(pragma.name);
   return {};
 }
 
-Result<> RequestRun::switch_row_locks(std::string_view value) {
-  const std::optional<bool> on = row_locks_value(value);
-  if (!on) return sql_error("row_locks must be ON or OFF");
-  if (transaction_ != Transaction::None || request_.load())
-    return sql_error("cannot change row_locks within a transaction or a load");
+Result<> RequestRun::set_for_database(const Guard::Pragma& pragma, bool last) {
+  using Place = DatabaseSettings::Place;
+  const Place place = transaction_ != Transaction::None ? Place::Transaction
+                      : alone(last)                     ? Place::Alone
+                                                        : Place::Script;
+  if (const Result<> taken = database_settings_.take(request_, place, pragma.name, pragma.value); !taken)
+    return sql_error(taken.error().text());
   ledger::Registers settings = writer_.settings();
-  if (!entry_.dry) set_row_locks(settings, *on);
+  if (!entry_.dry) database_settings_.apply_to(settings);
   writer_.restore_settings(settings);
   return {};
 }

@@ -23,6 +23,7 @@
 #include "base/result.h"
 #include "command/outcome.h"
 #include "command/progress.h"
+#include "executor/database_settings.h"
 #include "executor/deferred_keys.h"
 #include "executor/temporary.h"
 #include "executor/unit_steps.h"
@@ -141,7 +142,7 @@ class RequestRun {
   Result<> to_savepoint(const std::string& name, bool roll_back);
   Result<> set(const Guard::Pragma& pragma, bool last);
   void show_setting(std::string_view name);
-  Result<> switch_row_locks(std::string_view value);
+  Result<> set_for_database(const Guard::Pragma& pragma, bool last);
   bool alone(bool last) const;
   Result<> begin_user_transaction();
   Result<> end_user_transaction(bool keep);
@@ -184,7 +185,9 @@ class RequestRun {
   std::vector<std::string> names_;  // of the user's savepoints; names_[i] is at depth i + 1
   std::vector<Trail> trail_;
   DroppedParents dropped_;
+  DroppedTables dropped_tables_;
   DeferredKeys deferred_keys_;
+  DatabaseSettings database_settings_;
   bool wrote_alone_ = false;  // a statement that writes was begun outside a transaction, or one was committed
   const pb::Statement* statement_ = nullptr;
   std::uint32_t number_ = 0;  // of the statement, from 1

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/letters.h"
+#include "sql/edition.h"
 #include "sql/statement_facts.h"
 
 namespace rq::executor {
@@ -110,7 +111,10 @@ constexpr std::uint64_t kQuotaLowBit = 15, kQuotaLowBits = 17, kQuotaHighBit = 4
 constexpr std::uint64_t kQuotaLowMask = (std::uint64_t{1} << kQuotaLowBits) - 1;
 constexpr std::uint64_t kQuotaMask = kQuotaLowMask << kQuotaLowBit | ~std::uint64_t{0} << kQuotaHighBit;
 constexpr std::uint64_t kRowLocksBit = kQuotaLowBit - 1;
-static_assert(kSwitchCount <= kRowLocksBit && kQuotaLowBit + kQuotaLowBits <= kSecureDeleteBit &&
+// Two bits for EditionDefault, and one that is set in edition 2.
+constexpr std::uint64_t kExplicitBit = kRowLocksBit - 2, kEditionBit = kExplicitBit - 1;
+static_assert(sql::kNewestEdition == 2);
+static_assert(kSwitchCount <= kEditionBit && kQuotaLowBit + kQuotaLowBits <= kSecureDeleteBit &&
               ledger::kCaptureBit < kQuotaHighBit);
 
 std::optional<std::int64_t> integer(std::string_view value) {
@@ -125,6 +129,18 @@ std::uint64_t secure_delete(const Registers& registers) { return registers.setti
 
 bool is_on(const Registers& registers, std::size_t number) {
   return kSwitches[number].standard != ((registers.settings >> number & 1) != 0);
+}
+
+bool has_bit(const Registers& registers, std::uint64_t bit) { return (registers.settings >> bit & 1) != 0; }
+
+void set_bit(Registers& registers, std::uint64_t bit, bool on) {
+  if (has_bit(registers, bit) != on) registers.settings ^= std::uint64_t{1} << bit;
+}
+
+std::uint64_t explicit_bit(EditionDefault setting) { return kExplicitBit + static_cast<std::uint64_t>(setting); }
+
+bool is_on(const Registers& registers, EditionDefault setting) {
+  return setting == EditionDefault::RowLocks ? row_locks(registers) : foreign_keys(registers);
 }
 
 }  // namespace
@@ -166,10 +182,34 @@ void set_captured(Registers& registers, bool on) {
   registers.settings = on ? registers.settings | kBit : registers.settings & ~kBit;
 }
 
-bool row_locks(const Registers& registers) { return (registers.settings >> kRowLocksBit & 1) != 0; }
+std::uint32_t edition(const Registers& registers) { return has_bit(registers, kEditionBit) ? 2 : 1; }
+
+void set_edition(Registers& registers, std::uint32_t edition) {
+  RQ_ASSERT(edition >= 1);
+  RQ_ASSERT(edition <= sql::kNewestEdition);
+  using enum EditionDefault;
+  for (const EditionDefault setting : {ForeignKeys, RowLocks})
+    if (is_explicit(registers, setting)) make_explicit(registers, setting);
+  const bool on = edition >= 2;
+  if (!has_bit(registers, explicit_bit(ForeignKeys))) set_foreign_keys(registers, on);
+  if (!has_bit(registers, explicit_bit(RowLocks))) set_bit(registers, kRowLocksBit, on);
+  set_bit(registers, kEditionBit, on);
+}
+
+// Earlier feature versions, and the creation of a database, change only the value.
+bool is_explicit(const Registers& registers, EditionDefault setting) {
+  return has_bit(registers, explicit_bit(setting)) || is_on(registers, setting) != (edition(registers) >= 2);
+}
+
+void make_explicit(Registers& registers, EditionDefault setting) {
+  if (apply_rules(registers) >= kEditions) set_bit(registers, explicit_bit(setting), true);
+}
+
+bool row_locks(const Registers& registers) { return has_bit(registers, kRowLocksBit); }
 
 void set_row_locks(Registers& registers, bool on) {
-  if (row_locks(registers) != on) registers.settings ^= std::uint64_t{1} << kRowLocksBit;
+  set_bit(registers, kRowLocksBit, on);
+  make_explicit(registers, EditionDefault::RowLocks);
 }
 
 std::optional<bool> row_locks_value(std::string_view value) {
@@ -231,7 +271,8 @@ sql::ConnectionSettings connection_settings(const Registers& registers) {
                                    .foreign_keys = foreign_keys(registers),
                                    .quota = quota(registers),
                                    .extensions = registers.extensions,
-                                   .row_locks = row_locks(registers)};
+                                   .row_locks = row_locks(registers),
+                                   .edition = edition(registers)};
   if (registers.max_page_count != 0) settings.max_page_count = registers.max_page_count;
   for_each_difference({}, registers, [&](const std::string& text) { settings.pragmas.append(text).append(";"); });
   return settings;

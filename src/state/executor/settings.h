@@ -77,7 +77,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //  19: sql::dialect_functions().
 //  20: PRAGMA row_locks; pb::Unit.Step.is_row_change; pb::Request.trial.
 //  21: pb::Request.erases_responses.
-inline constexpr std::uint32_t kNewestApplyRules = 21;
+//  22: PRAGMA edition; pb::Request.may_set_edition; pb::Session.edition.
+inline constexpr std::uint32_t kNewestApplyRules = 22;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -126,10 +127,19 @@ inline constexpr std::uint32_t kSchemaReloads = 18;        // the first that kno
 inline constexpr std::uint32_t kDialectFunctions = 19;     // the first with sql::dialect_functions()
 inline constexpr std::uint32_t kRowLocks = 20;             // the first with PRAGMA row_locks
 inline constexpr std::uint32_t kErasedResponses = 21;      // the first that knows pb::Request.erases_responses
+inline constexpr std::uint32_t kEditions = 22;             // the first with PRAGMA edition
+
+// The database's edition decides foreign_keys and row_locks, unless they are explicit: set for the whole database, by a
+// PRAGMA or when it was created.
+std::uint32_t edition(const ledger::Registers& registers);
+void set_edition(ledger::Registers& registers, std::uint32_t edition);
+enum class EditionDefault : std::uint8_t { ForeignKeys, RowLocks };
+bool is_explicit(const ledger::Registers& registers, EditionDefault setting);
+void make_explicit(ledger::Registers& registers, EditionDefault setting);  // does nothing before kEditions
 
 // Unlike the other settings, it is the database's whichever request sets it.
 bool row_locks(const ledger::Registers& registers);
-void set_row_locks(ledger::Registers& registers, bool on);
+void set_row_locks(ledger::Registers& registers, bool on);  // explicitly
 std::optional<bool> row_locks_value(std::string_view value);  // nullopt: it is not a truth value
 
 // How often an image has replaced the database, as by a load or a rewind, modulo kLoadCounts.

@@ -14,6 +14,7 @@
 
 #include "command/command.pb.h"
 #include "command/packed_parameters.h"
+#include "executor/dropped_tables.h"
 #include "executor/rebuild.h"
 #include "executor/writer.h"
 #include "sql/reader.h"
@@ -70,6 +71,7 @@ class UnitSteps {
   std::vector<std::string> names;  // of savepoints
   bool change_begun = false;       // a statement that writes was begun
   DroppedParents dropped;
+  DroppedTables dropped_tables;
 
  private:
   void compress_latest_if_full(const Writer& writer);

@@ -272,6 +272,9 @@ void Writer::apply_settings(const ledger::Registers& to) {
   }
   guard_.set_rules(apply_rules(to));
   guard_.set_row_locks(row_locks(to));
+  guard_.set_edition(edition(to));
+  const auto wanted = static_cast<int>(edition(to));
+  if (rq_set_edition(connection_->handle(), wanted) != wanted) connection_->clear_cache();
   capture_.set_rules(apply_rules(to));
   rq_limit_compile_memory(connection_->handle(),
                           apply_rules(to) >= kCompileMemoryLimit ? compile_limit_ : RQ_COMPILE_UNLIMITED);
@@ -310,6 +313,20 @@ Result<> Writer::table_created(const std::string& name) {
 Result<> Writer::run_trusted(const char* sql) {
   const Guard::Trusted trusted(guard_);
   return connection_->run(sql);
+}
+
+Result<std::vector<std::string>> Writer::query(const std::string& text, std::string_view name) {
+  Result<sql::Statement> statement = connection_->prepare(text, sql::Connection::Reuse::Fresh);
+  if (!statement) return fail(classify(connection_->last_code(), statement.error()));
+  if (sqlite3_bind_parameter_count(statement->handle()) > 0)
+    sqlite3_bind_text(statement->handle(), 1, name.data(), static_cast<int>(name.size()), nullptr);
+  std::vector<std::string> values;
+  int code = statement->step();
+  for (; code == SQLITE_ROW; code = statement->step())
+    for (int column = 0; column < sqlite3_column_count(statement->handle()); ++column)
+      values.emplace_back(statement->text(column));
+  if (code != SQLITE_DONE) return fail(classify(code, connection_->error(code)));
+  return values;
 }
 
 Result<sql::Statement> Writer::prepare(std::string_view sql, sql::Connection::Reuse reuse) {

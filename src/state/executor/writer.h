@@ -91,6 +91,8 @@ class Writer {
   Result<> table_created(const std::string& name);
   // SQL of our own within the transaction.
   Result<> run_trusted(const char* sql);
+  // All values of a query, row by row. `name` is bound to ?1, if it has that. Errors: those of classify().
+  Result<std::vector<std::string>> query(const std::string& text, std::string_view name = {});
   // The connection's prepare(), but never a statement that SQLite would find stale when it runs: it would begin the
   // statement, and so make virtual tables flush, before it finds out; a node with a cold cache wouldn't.
   Result<sql::Statement> prepare(std::string_view sql, sql::Connection::Reuse reuse = sql::Connection::Reuse::Cached);

@@ -13,6 +13,7 @@
 #include "ledger/effect.h"
 #include "replica/group.h"
 #include "replica/holds.h"
+#include "sql/edition.h"
 #include "sql/short_reads.h"
 #include "sql/soundness.h"
 #include "sql/statement_facts.h"
@@ -539,6 +540,7 @@ void Store::propose_setting(const std::string& pragma, std::function<void(Result
   pb::Proposal proposal;
   proposal.mutable_request()->set_kind(pb::Request::EXECUTE);
   proposal.mutable_request()->add_statements()->set_sql(pragma);
+  proposal.mutable_request()->set_may_set_edition(sql::sets_edition(proposal.request()));
   admission_.add(
       {.bytes = proposal.SerializeAsString(), .alone = true, .waiter = std::make_shared<LoadWaiter>(std::move(done))});
 }
@@ -754,8 +756,9 @@ void Store::write(const std::shared_ptr<SqlJob>& job, bool read_only) {
   if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
   if (!read_only) {
     if (auto refused = writes_refused()) return job->finish(fail(*std::move(refused)));
-    if ((job->facts_ & sql::kPragmaSetting) != 0 && sets_row_locks_too_early(job->request))
-      return job->finish(refused("row_locks cannot be set until all nodes of the cluster are upgraded", SQLITE_ERROR));
+    if (const char* name = (job->facts_ & sql::kPragmaSetting) != 0 ? unsupported_setting(job->request) : nullptr)
+      return job->finish(
+          refused(std::string(name) + " cannot be set until all nodes of the cluster are upgraded", SQLITE_ERROR));
     if (job->request.relay_id() != 0 && !claim_relayed(*job)) return;
   }
   pb::Request& request = job->request;

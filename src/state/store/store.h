@@ -353,7 +353,7 @@ class Store {
                     const transaction::Gate::Mark& compiled, bool may_share = true);
   void write_with_row_locks(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
                             const transaction::Gate::Mark& compiled);
-  bool sets_row_locks_too_early(const pb::Request& request) const;
+  const char* unsupported_setting(const pb::Request& request) const;
   void hand_over(const std::shared_ptr<SqlJob>& job, std::chrono::nanoseconds held_back);
   void hand_over(const std::shared_ptr<SqlJob>& job, const pb::Request& request, SteadyTime begun, Term term);
   void decide_timeout_then_write(const std::shared_ptr<SqlJob>& job);

@@ -6,6 +6,7 @@
 
 #include "executor/settings.h"
 #include "executor/supervised_run.h"
+#include "sql/edition.h"
 #include "sql/statement_facts.h"
 #include "store/store.h"
 #include "transaction/transactions.h"
@@ -73,15 +74,19 @@ void Store::expect_replayed_rowids() {
 
 bool Store::has_row_locks() const { return executor::row_locks(settings()); }
 
-// SQLite would ignore the PRAGMA.
-bool Store::sets_row_locks_too_early(const pb::Request& request) const {
-  if (executor::apply_rules(settings()) >= executor::kRowLocks) return false;
+// The name of a PRAGMA that SQLite would ignore under the present feature version, or null.
+const char* Store::unsupported_setting(const pb::Request& request) const {
+  const std::uint32_t version = executor::apply_rules(settings());
+  if (version >= executor::kEditions) return nullptr;
   for (const pb::Statement& statement : request.statements()) {
     sql::StatementScanner scanner(statement.sql());
-    for (sql::StatementFacts facts; scanner.next(facts);)
-      if (sql::same_name(facts.pragma_name, sql::kRowLocksPragma)) return true;
+    for (sql::StatementFacts facts; scanner.next(facts);) {
+      if (sql::sets_edition(facts)) return sql::kEditionPragma;
+      if (version < executor::kRowLocks && sql::same_name(facts.pragma_name, sql::kRowLocksPragma))
+        return sql::kRowLocksPragma;
+    }
   }
-  return false;
+  return nullptr;
 }
 
 void Store::write_with_row_locks(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,

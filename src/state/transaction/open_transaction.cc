@@ -318,7 +318,7 @@ bool OpenTransaction::dispatch() {
   statement_.Clear();
   statement_.set_kind(request.kind());
   statement_.set_render(request.render());
-  if (request.has_session()) statement_.mutable_session();
+  if (request.has_session()) statement_.mutable_session()->set_edition(request.session().edition());
   if (request.has_author()) *statement_.mutable_author() = request.author();
   if (request.has_readable()) *statement_.mutable_readable() = request.readable();
   *statement_.add_statements() = text;

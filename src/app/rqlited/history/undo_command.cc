@@ -231,7 +231,8 @@ class UndoCommand final : private sql::Cancellation {
         .title = "Undoes " + (flags_.request == 0 ? "" : "request " + std::to_string(flags_.request) + " of ") +
                  requests_.entries() + " in database " + (flags_.database.empty() ? "main" : flags_.database) + ".",
         .foreign_keys = executor::foreign_keys(states_.settings),
-        .case_sensitive_like = executor::case_sensitive_like(states_.settings)};
+        .case_sensitive_like = executor::case_sensitive_like(states_.settings),
+        .edition = executor::edition(states_.settings)};
     RQ_TRY(const std::unique_ptr<io::File> file, command_.disk.open(path, io::OpenMode::CreateNew));
     std::error_code ignored;  // some file systems have no modes
     std::filesystem::permissions(path, std::filesystem::perms::owner_read | std::filesystem::perms::owner_write,
