@@ -1,7 +1,10 @@
-"""Runs a module of driver-typescript: its migrations, then three workers while the leader is killed twice."""
+"""Runs a module of driver-typescript: its migrations, then three workers while the leader is killed twice.
+
+usage: driver_typescript_test.py MODULE [OPTIONS]. With options for the URL, the database has edition 2."""
 
 import contextlib
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -43,9 +46,22 @@ def run_workers(cluster):
     print(f"     {sum(progress())} rounds")
 
 
+def add_application(cluster):
+    """Returns the end of the URL. Knex uses the printed settings as they are."""
+    from secure_cluster import SHELL  # own_cluster() has put it on the path
+
+    command = [SHELL, "-p", str(cluster.leader().http), "-e", ".app add shop --for knex"]
+    environment = {**os.environ, "HOME": os.getcwd(), "XDG_CONFIG_HOME": os.getcwd()}
+    printed = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, env=environment).stdout
+    Path("knexfile.mjs").write_text(re.search(r"^import .*^export default .*?;$", printed, re.M | re.S)[0])
+    return f"/shop?{sys.argv[2]}"
+
+
 def migrations_and_workers_with_a_killed_leader():
     with own_cluster(3) as cluster:
         os.environ["DATABASE_URL"] = "rqlite://" + ",".join(node.http_addr for node in cluster.nodes)
+        if sys.argv[2:]:
+            os.environ["DATABASE_URL"] += add_application(cluster)
         os.environ["CHECKPOINT_DISABLE"] = "1"  # Prisma's check for updates
         subprocess.run([*PROGRAM, "prepare"], check=True)
         run_workers(cluster)

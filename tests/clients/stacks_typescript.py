@@ -14,8 +14,8 @@ class Stack:
 
     schema = "schema.prisma"
 
-    def __init__(self, module: str, heading: str, *packages: str) -> None:
-        self.module, self.heading, self.packages = module, heading, packages
+    def __init__(self, module: str, heading: str, *packages: str, options: str = "") -> None:
+        self.module, self.heading, self.packages, self.options = module, heading, packages, options
 
     def install(self, folder: str) -> tuple[list[str], str]:
         node, npm = tool("node"), [tool("npm"), "install", "--no-audit", "--no-fund", "--prefer-offline", "--prefix=."]
@@ -32,7 +32,7 @@ class Stack:
         return self.command(), version
 
     def command(self) -> list[str]:
-        return [sys.executable, str(Path(HERE, "driver_typescript_test.py")), self.module]
+        return [sys.executable, str(Path(HERE, "driver_typescript_test.py")), self.module, *self.options.split()]
 
 
 class Deposits(Stack):
@@ -46,11 +46,16 @@ class Deposits(Stack):
 
 DRIZZLE = ("drizzle", "Drizzle", "drizzle-orm", "drizzle-kit", "@libsql/client@file:rqlitepp.tgz")
 PRISMA = ("prisma", "Prisma", "@prisma/client", "prisma@7", "@prisma/adapter-libsql")
+KYSELY = ("Kysely", "kysely", "@libsql/kysely-libsql")
+ROW_LOCKS = "edition=2&transaction_mode=read_committed"
 CLIENTS = {
     "rqlitepp-drizzle": Stack(*DRIZZLE),
     "rqlitepp-prisma": Stack(*PRISMA),
     "availability-drizzle": Availability("TypeScript", Deposits(*DRIZZLE)),
     "availability-prisma": Availability("Prisma", Deposits(*PRISMA)),
-    "rqlitepp-kysely": Stack("kysely", "Kysely", "kysely", "@libsql/kysely-libsql"),
+    "rqlitepp-kysely": Stack("kysely", *KYSELY),
+    "rqlitepp-kysely-locks": Stack("kysely_locks", *KYSELY, options=ROW_LOCKS),
+    "rqlitepp-drizzle-locks": Stack("drizzle_locks", *DRIZZLE[1:], options=ROW_LOCKS),
+    "rqlitepp-knex": Stack("knex", "Connect", "knex", options="edition=2"),
     "rqlitepp-better-auth": Stack("better_auth", "Kysely", "better-auth", "kysely", "@libsql/kysely-libsql"),
 }

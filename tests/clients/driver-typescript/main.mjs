@@ -32,3 +32,4 @@ if (command === "prepare") {
   assert.deepEqual(rows.map(({ tag }) => tag).sort(), acknowledged.sort());
   assert.equal(count, acknowledged.length);
 }
+await stack.close?.();
