@@ -116,9 +116,16 @@ constexpr std::string_view kNoNames[] = {"",      ".", "..", "METADATA.json", "M
                                          ".touch"};
 
 Result<> take_directory(ConfigObject& sub, Target& target) {
-  RQ_TRY(const std::string dir, sub.text("dir"));
+  RQ_TRY(std::string dir, sub.text("dir"));
   if (!dir.starts_with('/')) return fail(Errc::BadRequest, "directory path must be absolute: " + dir);
   RQ_TRY(target.name, sub.text("name"));
+  // As in an object store and in the history archive, the name may begin with subdirectories.
+  if (const std::size_t slash = target.name.rfind('/'); slash != std::string::npos && !target.name.starts_with('/')) {
+    if (const Result<std::string> below = normal_name(target.name.substr(0, slash))) {
+      dir += (dir.ends_with('/') ? "" : "/") + *below;
+      target.name.erase(0, slash + 1);
+    }
+  }
   if (target.name.find('/') != std::string::npos || target.name.starts_with(".upload-") ||
       std::ranges::find(kNoNames, target.name) != std::end(kNoNames))
     return fail(Errc::BadRequest,

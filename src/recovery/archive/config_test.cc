@@ -84,8 +84,19 @@ TEST(ArchiveConfig, NamesWhatIsWrong) {
   EXPECT_EQ(refused(R"({"type":"s3","interval":"-5m","sub":{}})"), "invalid interval");
   EXPECT_EQ(refused(R"({"type":"s3","interval":"5m"})"), "unexpected end of JSON input: sub is missing");
   EXPECT_EQ(refused(R"({"type":"s3",})"), "Missing a name for object member. At byte 13");
-  EXPECT_EQ(refused(R"({"type":"file","interval":"5m","sub":{"dir":"/d","name":"a/b"}})"),
-            "invalid file parameter: a/b (must be a simple filename without path separators)");
+  EXPECT_EQ(refused(R"({"type":"file","interval":"5m","sub":{"dir":"/d","name":"../b"}})"),
+            "invalid file parameter: ../b (must be a simple filename without path separators)");
+}
+
+TEST(ArchiveConfig, TakesSubdirectoriesFromANameButStaysInTheDirectory) {
+  const auto place = [](const std::string& name) {
+    const auto config =
+        parse_backup_config(R"({"type":"file","interval":"5m","sub":{"dir":"/d/","name":")" + name + "\"}}", nothing);
+    return config ? config->target.shown(config->target.name) : "refused";
+  };
+  EXPECT_EQ(place("shop/daily/db.gz"), "dir:/d/shop/daily, file:db.gz");
+  for (const char* const name : {"/etc/db", "a/../../db", "a/..", "a/", "a/METADATA.json"})
+    EXPECT_EQ(place(name), "refused") << name;
 }
 
 TEST(ArchiveConfig, GivesAPathOneSpelling) {
