@@ -9,7 +9,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from disaster_harness import block, follow, reinstall
+from disaster_harness import block, reinstall
 from disk_test import Mounts
 from harness import BINARY, Node, assert_equal_databases, run_tests, wait_for
 from secure_cluster import SecureCluster
@@ -88,10 +88,8 @@ def set_quota(node, pages):
 def test_the_procedures_of_the_guide():
     with SecureCluster(history=False) as cluster:
         cluster.start().archive.mkdir()
-        settings = json.loads(block(GUIDE, "Set up the archive", language="json"))
-        settings.update(type="file", sub={"dir": str(cluster.archive)})
-        Path(cluster.base, "history.json").write_text(json.dumps(settings))
-        follow(cluster, GUIDE, "Set up the archive")
+        *command, _ = block(GUIDE, "Set up the archive").split()
+        cluster.run(BINARY, *command[1:], str(cluster.archive))
         cluster.install()
         for node in cluster.nodes:
             node.restart()

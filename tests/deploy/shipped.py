@@ -55,7 +55,7 @@ def build_image(name, mirror, script):
 
 
 def assert_no_warning(report):
-    # A guest has the clock of the host, and the five commands set up no backups.
+    # A guest has the clock of the host, and the machines share no storage for backups.
     assert not re.search(r"\[BAD!\]|\[warn\] (?!clock: .* not synchronized|.*no backups)", report), report
     assert "the node is ready" in report, report
 
@@ -114,7 +114,7 @@ def test_the_manual_leads_to_a_secure_cluster_in_five_commands_and_replaces_a_ma
     with Site() as site:
         for number in range(1, 5):
             site.boot(number)
-        assert_no_warning(site.type(five))
+        assert_no_warning(site.type(re.sub(r" -backup \S+", "", five)))
         site.sql("CREATE TABLE t(v); INSERT INTO t VALUES(4711)")
 
         site.machines.pop("db3").kill()

@@ -17,7 +17,8 @@
 namespace rq::app {
 namespace {
 
-constexpr const char* kInitUsage = R"(Usage: rqlited init -o DIR -hosts HOST,HOST,HOST [-history FILE] [-names LIST]
+constexpr const char* kInitUsage = R"(Usage: rqlited init -o DIR -hosts HOST,HOST,HOST [-backup LOCATION] [-names LIST]
+       rqlited init -o DIR -backup LOCATION [-backup-key FILE] [-new-archive]
        rqlited init -o DIR -history FILE
        rqlited init -o DIR -add-node HOST [-replace ID | -read-replica] [-names LIST]
        rqlited init -o DIR -remove-node ID
@@ -32,6 +33,13 @@ Write the configuration, certificates and users of a cluster into DIR, or update
 install them. No machine is contacted. A HOST is a name or an address, and may end in :HTTP_PORT (4001 by default).
 Raft uses the next port. To change the users of a running cluster, prefer the shell's .user and .token commands.
 
+A LOCATION gets an encrypted archive of all writes. Without these variables, each machine uses its own role:
+  /mnt/backups                          A directory that all machines mount
+  s3://BUCKET/PREFIX?region=NAME        AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+  s3://BUCKET/PREFIX?endpoint=URL       The same, for a compatible service
+  gs://BUCKET/PREFIX                    GOOGLE_APPLICATION_CREDENTIALS
+  azure://ACCOUNT/CONTAINER/PREFIX      AZURE_STORAGE_KEY
+
 Exit status: 0 on success, 1 on failure, 2 for a usage error.
 
 Flags:
@@ -41,13 +49,17 @@ struct InitFlags {
   std::string directory, hosts, history, add_node, replace, remove_node, rotate;
   std::string add_user, permissions = "query,execute", remove_user;
   setup::NameChanges names;
+  BackupRequest backup;
   bool read_replica = false, renew = false, next_step = false, recreate = false;
 };
 
 void declare_init(config::FlagSet& flags, InitFlags& out) {
   flags.path("o", out.directory, "Directory of the cluster's files. With -hosts, it must be new or empty");
   flags.list("hosts", out.hosts, "Create a cluster on the given hosts");
-  flags.path("history", out.history, "JSON file of the archive for point-in-time recovery. Its secrets are copied");
+  flags.text("backup", out.backup.location, "Location of the encrypted archive. Its key is generated once");
+  flags.path("backup-key", out.backup.key_file, "With -backup: key file of an existing archive, to rebuild a cluster");
+  flags.boolean("new-archive", out.backup.is_new_archive, "With -backup: leave the present archive for another one");
+  flags.path("history", out.history, "Instead of -backup: JSON file with all settings. Its secrets are copied");
   flags.list("names", out.names.added, "Further names or addresses for the certificates: NAME, or ID=NAME for one");
   flags.list("drop-names", out.names.dropped, "With -renew: names to remove from the certificates");
   flags.text("add-node", out.add_node, "Add a node on the given host");
@@ -101,7 +113,7 @@ class Init {
     if (change) RQ_CHECK(cluster_.commit(change->nodes, description));
     return change;
   }
-  Result<std::string> put_archive(const setup::Nodes& nodes, ClusterAge age);
+  Result<PackedArchive> put_archive(const setup::Nodes& nodes, ClusterAge age);
   [[nodiscard]] std::string path(const std::string& name) const {
     return discovery::shell_word((std::filesystem::path(flags_.directory) / name).string());
   }
@@ -152,37 +164,47 @@ std::string Init::old_machine_steps(const setup::Change& change) const {
          command("-rotate ca,nodes");
 }
 
-Result<std::string> Init::put_archive(const setup::Nodes& nodes, ClusterAge age) {
-  RQ_TRY(const PackedArchive packed, pack_archive(flags_.history, cluster_, age));
+Result<PackedArchive> Init::put_archive(const setup::Nodes& nodes, ClusterAge age) {
+  if (flags_.history.empty() && flags_.backup.location.empty())
+    return PackedArchive{
+        .summary = "There are no backups yet: add -backup LOCATION, or see operate/backup.md in the manual.\n"};
+  RQ_TRY(PackedArchive packed, flags_.history.empty() ? pack_backup(flags_.backup, cluster_, nodes)
+                                                      : pack_archive(flags_.history, cluster_, age));
   RQ_CHECK(setup::set_archive(cluster_, nodes, packed.archive));
-  return packed.steps;
+  if (!packed.steps.empty()) packed.steps.insert(0, "First, for the archive, on every machine:\n");
+  return packed;
 }
 
 Result<std::string> Init::create() {
   RQ_TRY(const std::vector<setup::Host> hosts, setup::parse_hosts(flags_.hosts));
   RQ_TRY(const setup::Change change, setup::create(cluster_, hosts, flags_.names));
-  RQ_TRY(std::string steps, flags_.history.empty() ? std::string() : put_archive(change.nodes, ClusterAge::New));
+  RQ_TRY(const PackedArchive archive, put_archive(change.nodes, ClusterAge::New));
   RQ_CHECK(cluster_.commit(change.nodes, "-hosts"));
+  std::string steps = "\nStep 1 of 3, the cluster's files, is done.\n" + archive.summary;
+  if (hosts.size() < 3) steps += "With fewer than three nodes, there is no automatic failover.\n";
+  steps += "\nStep 2 of 3: one installation per machine.\n" + archive.steps;
   steps += "Install and start the nodes, on machines that have the Debian package:\n" + install(change.nodes);
   steps += "Check the cluster:\n  ssh " + hosts.front().http.host +
            " sudo -u rqlite rqlited doctor -config /etc/rqlite/rqlited.toml\n";
-  steps += "Open the shell as the administrator:\n  rqlite --profile " + path("admin.toml") + "\n";
-  steps += "Give the application " + path("ca.pem") + " and this URL:\n" + url(change, "app");
-  steps += "Add the settings that docs/develop/application.md recommends for its framework to that URL.\n";
-  steps += "Add " + path("prometheus.yml") + " to Prometheus, with alerts.yml, ca.pem and passwords/prometheus.\n";
-  if (flags_.history.empty()) {
-    steps += "There are no backups yet: add -history FILE, or see operate/backup.md in the manual.\n";
-  }
-  if (hosts.size() < 3) steps += "With fewer than three nodes, there is no automatic failover.\n";
+  const std::string shell = "  rqlite --profile " + path("admin.toml");
+  steps += "Open the shell as the administrator:\n" + shell + "\n";
+  if (!flags_.backup.key_file.empty())
+    steps += "If the archive is that of a lost cluster, restore it instead of step 3:\n" + shell +
+             " -e '.rebuild latest'\n";
+  steps += "\nStep 3 of 3: create each application's database and user, and get the settings to paste.\n" + shell +
+           " -e '.app add NAME --for STACK'\n";
+  steps += "\nAdd " + path("prometheus.yml") + " to Prometheus, with alerts.yml, ca.pem and passwords/prometheus.\n";
+  steps += "Only a program that must use the database main needs " + path("ca.pem") + " and this URL:\n" +
+           url(change, "app");
   return "Wrote " + flags_.directory + ". Keep it private and backed up: it has the CA's key and all passwords.\n" +
          steps;
 }
 
 Result<std::string> Init::set_archive() {
   RQ_TRY(const setup::Nodes nodes, cluster_.read_nodes());
-  RQ_TRY(const std::string steps, put_archive(nodes, ClusterAge::Existing));
-  RQ_CHECK(cluster_.commit(nodes, "-history"));
-  return "Wrote " + path(setup::kArchiveFile) + ".\n" + steps + install_all(nodes) +
+  RQ_TRY(const PackedArchive archive, put_archive(nodes, ClusterAge::Existing));
+  RQ_CHECK(cluster_.commit(nodes, flags_.history.empty() ? "-backup" : "-history"));
+  return "Wrote " + path(setup::kArchiveFile) + ".\n" + archive.summary + archive.steps + install_all(nodes) +
          "Then restart the nodes one at a time.\n";
 }
 
@@ -263,7 +285,7 @@ struct InitOperation {
 
 // An error is one of usage.
 Result<InitOperation> choose_operation(const config::FlagSet& flags) {
-  const std::vector<InitOperation> operations = {{"hosts", &Init::create, {"history", "names"}},
+  const std::vector<InitOperation> operations = {{"hosts", &Init::create, {"backup", "backup-key", "history", "names"}},
                                                  {"add-node", &Init::add_node, {"replace", "read-replica", "names"}},
                                                  {"remove-node", &Init::remove_node},
                                                  {"renew", &Init::renew, {"names", "drop-names"}},
@@ -272,6 +294,7 @@ Result<InitOperation> choose_operation(const config::FlagSet& flags) {
                                                  {"recreate", &Init::recreate},
                                                  {"add-user", &Init::add_user, {"perms"}},
                                                  {"remove-user", &Init::remove_user},
+                                                 {"backup", &Init::set_archive, {"backup-key", "new-archive"}},
                                                  {"history", &Init::set_archive}};
   const auto wrong = [](const std::string& why) { return fail(Errc::BadRequest, why); };
   if (!flags.repeated().empty()) return wrong("-" + flags.repeated() + " is given twice");
@@ -288,6 +311,8 @@ Result<InitOperation> choose_operation(const config::FlagSet& flags) {
   for (const std::string& name : given)
     if (name != "o" && name != chosen->flag && std::ranges::count(chosen->options, name) == 0)
       return wrong("give only one of -" + chosen->flag + " and -" + name);
+  if (is_given("backup") && is_given("history")) return wrong("give only one of -backup and -history");
+  if (is_given("backup-key") && !is_given("backup")) return wrong("-backup-key needs -backup, the archive's location");
   if (is_given("replace") && is_given("read-replica")) return wrong("a replacement keeps the role of the old node");
   return *chosen;
 }

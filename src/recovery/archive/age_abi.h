@@ -19,6 +19,9 @@ enum : std::int32_t {
   RQ_AGE_INTERNAL = 3
 };
 
+/* Writes a new identity without a NUL, and returns its size. 0: it does not fit, or the system has no random bytes. */
+std::size_t rq_age_generate(char* identity, std::size_t capacity);
+
 rq_age_keys* rq_age_keys_new();
 /* False: this is not an identity ("AGE-SECRET-KEY-1..."). */
 bool rq_age_keys_add(rq_age_keys* keys, const char* identity, std::size_t size);

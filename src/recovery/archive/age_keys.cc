@@ -64,10 +64,22 @@ Result<AgeKeys> parse_age_keys(std::string_view text) {
 }  // namespace
 
 Result<AgeKeys> read_age_keys(const std::string& path) {
-  const Result<std::string> text = read_key_file(path);
-  Result<AgeKeys> keys = text ? parse_age_keys(*text) : fail(text.error());
-  if (!keys) keys.error().detail.insert(0, "key_file " + path + " ");
-  return keys;
+  RQ_TRY(const std::string text, read_age_key_text(path));
+  return parse_age_keys(text);
+}
+
+Result<std::string> read_age_key_text(const std::string& path) {
+  Result<std::string> text = read_key_file(path);
+  if (const Result<AgeKeys> keys = text ? parse_age_keys(*text) : fail(text.error()); !keys)
+    return fail(keys.error().code, "key_file " + path + " " + keys.error().detail);
+  return text;
+}
+
+Result<std::string> generate_age_key_text() {
+  std::string key(128, '\0');
+  key.resize(rq_age_generate(key.data(), key.size()));
+  if (key.empty()) return fail(Errc::Internal, "cannot generate a key: the system gave no random bytes");
+  return "# The key of an rqlite archive. Keep a copy apart from the cluster.\n" + key + "\n";
 }
 
 }  // namespace rq::archive

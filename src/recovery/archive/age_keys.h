@@ -13,5 +13,10 @@ using AgeKeys = std::shared_ptr<const rq_age_keys>;
 
 // At least one key, in the order of the file. Errc::BadRequest says what to do, and never quotes the file's content.
 Result<AgeKeys> read_age_keys(const std::string& path);
+// The same checks, but returns the text. The file may be a pipe.
+Result<std::string> read_age_key_text(const std::string& path);
+
+// The text of a key file with one new key.
+Result<std::string> generate_age_key_text();
 
 }  // namespace rq::archive

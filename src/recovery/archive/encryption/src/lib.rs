@@ -3,6 +3,7 @@
 
 mod streams;
 
+use age::secrecy::ExposeSecret;
 use age::x25519::Identity;
 use std::panic::{catch_unwind, AssertUnwindSafe};
 use streams::{Decryption, Encryption, Failure, Transform};
@@ -24,6 +25,17 @@ unsafe fn bytes<'a>(data: *const u8, size: usize) -> &'a [u8] {
 
 fn new_stream(keys: *const Keys, transform: Box<dyn Transform>) -> *mut Stream {
     Box::into_raw(Box::new(Stream { keys, transform, output: Vec::new() }))
+}
+
+#[no_mangle]
+pub unsafe extern "C" fn rq_age_generate(identity: *mut u8, capacity: usize) -> usize {
+    let Ok(secret) = catch_unwind(|| Identity::generate().to_string()) else { return 0 };
+    let text = secret.expose_secret().as_bytes();
+    if text.len() > capacity {
+        return 0;
+    }
+    std::ptr::copy_nonoverlapping(text.as_ptr(), identity, text.len());
+    text.len()
 }
 
 #[no_mangle]
