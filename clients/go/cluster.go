@@ -171,8 +171,8 @@ func (r *response) failure(p *patience) error {
 	case r.status == http.StatusUnauthorized:
 		return newError("SQLITE_AUTH",
 			"unauthorized: check the user, the password and the user's permissions for this database")
-	case r.status == http.StatusNotFound:
-		return newError(nameUnavailable, text)
+	case r.status == http.StatusNotFound || r.status == http.StatusPreconditionFailed:
+		return &Error{Name: nameUnavailable, Message: text, isFinal: r.status == http.StatusPreconditionFailed}
 	case r.status == http.StatusRequestEntityTooLarge:
 		return newError("SQLITE_TOOBIG", text)
 	}

@@ -85,7 +85,7 @@ func (c *conn) QueryContext(ctx context.Context, query string, arguments []drive
 }
 
 func (c *conn) prepare(query string, throughPool func() bool) (*stmt, error) {
-	if c.transactionMode == readCommitted && isStockGORM(query) {
+	if c.pool.noticeGORM(query) == gormOpen && c.transactionMode == readCommitted {
 		return nil, newError(nameMisuse, stockGORMAdvice)
 	}
 	statements, err := parseScript(query)
@@ -109,6 +109,9 @@ func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx
 		}
 	}
 	mode := c.transactionMode
+	if mode == "" {
+		mode = c.defaultMode()
+	}
 	if retries, ok := ctx.Value(retriesKey{}).(*patience); ok {
 		retries.timeout = c.failoverTimeout
 		if mode == "deferred" || mode == readCommitted {

@@ -29,6 +29,7 @@ type Error struct {
 
 	gaveUp  bool  // the driver has stopped trying, because of failover_timeout or the context
 	stale   bool  // the token is too old for the server to rule out a duplicate
+	isFinal bool  // the database has another edition, so the transaction can neither continue nor be replayed
 	wrapped error // the context's, if any
 }
 
@@ -85,6 +86,11 @@ func gaveUp(err error) bool {
 func isStale(err error) bool {
 	e, ok := err.(*Error)
 	return ok && e.stale
+}
+
+func isFinal(err error) bool {
+	e, ok := err.(*Error)
+	return ok && e.isFinal
 }
 
 func isNamed(err error, name string) bool {

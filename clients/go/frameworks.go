@@ -14,9 +14,28 @@ var gormCallers = callerSearch{matches: func(function string) bool {
 	return function == gormOpen || strings.HasPrefix(function, "rqlitepp/rqlitegorm.")
 }}
 
-// isStockGORM recognizes the query with which a SQLite dialect other than ours initializes itself in gorm.Open.
-func isStockGORM(query string) bool {
-	return strings.Contains(query, "sqlite_version") && gormCallers.nearest() == gormOpen
+// noticeGORM recognizes the query with which a SQLite dialect initializes itself. The caller is gormOpen unless the
+// dialect is ours.
+func (p *pool) noticeGORM(query string) (caller string) {
+	if strings.Contains(query, "sqlite_version") {
+		caller = gormCallers.nearest()
+	}
+	if caller == gormOpen {
+		p.hasStockGORM.Store(true)
+	} else if caller != "" {
+		p.hasOurGORM.Store(true)
+	}
+	return caller
+}
+
+var gormBegin = callerSearch{matches: func(function string) bool { return function == "gorm.io/gorm.(*DB).Begin" }}
+
+// defaultMode depends on the caller, because other code can share the pool with our dialect.
+func (c *conn) defaultMode() string {
+	if c.edition == "2" && c.pool.hasOurGORM.Load() && !c.pool.hasStockGORM.Load() && gormBegin.nearest() != "" {
+		return readCommitted
+	}
+	return "deferred"
 }
 
 var callersWithoutDialect = callerSearch{matches: func(function string) bool {

@@ -26,6 +26,8 @@ type pool struct {
 	single      *conn                        // with single_connection
 
 	keysTurnedOn atomic.Int64 // how often the application has sent PRAGMA foreign_keys=ON
+
+	hasOurGORM, hasStockGORM atomic.Bool // which dialects have been opened on it
 }
 
 // add registers the only connection. The statements of a second one would run outside of its transaction.

@@ -24,7 +24,7 @@ type reply struct {
 	size, count         int // of bytes and of results
 	insertIDWasRead     bool
 	isConcurrent        bool // its transaction is
-	term                uint64
+	term, edition       uint64
 }
 
 func parseReply(body *content, requestNumber uint64) (*reply, error) {
@@ -69,6 +69,8 @@ func (r *reply) scanField(s *scanner, key []byte) {
 		r.replayContext = string(s.text())
 	case "raft_index":
 		r.wasLogged = s.unsigned() > 0
+	case "edition":
+		r.edition = s.unsigned()
 	case "term":
 		r.term = s.unsigned()
 	default:

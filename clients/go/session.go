@@ -52,7 +52,7 @@ func newSession(c *cluster) *session {
 	return &session{cluster: c, level: c.level, requestNumber: first}
 }
 
-// check fails unless some node accepts the user and the database.
+// check fails unless some node accepts the user, the database and the edition.
 func (s *session) check(ctx context.Context) error {
 	return s.renewToken(&patience{ctx: ctx, timeout: s.failoverTimeout})
 }
@@ -97,6 +97,9 @@ func (s *session) renewToken(p *patience) error {
 		r, err := s.request(p, nil, token, "", "")
 		if err == nil && s.tx == nil {
 			_, err = s.accept(r)
+		}
+		if err == nil && s.edition == "2" && r.edition != 2 { // Release 6 ignores the parameter
+			return newError(nameUnavailable, "the server is too old for edition=2; upgrade every node, or remove the option")
 		}
 		if !isLost(err) {
 			return err
@@ -161,6 +164,14 @@ func (s *session) execute(ctx context.Context, statement *statement, body []byte
 }
 
 func (s *session) request(p *patience, body []byte, token, query, key string) (*reply, error) {
+	if s.edition != "" {
+		query += "&edition=" + s.edition
+	}
+	return s.requestInAnyEdition(p, body, token, query, key)
+}
+
+// requestInAnyEdition is for ending a transaction, and for learning how it has ended.
+func (s *session) requestInAnyEdition(p *patience, body []byte, token, query, key string) (*reply, error) {
 	s.requestNumber++
 	tokenName := "&session="
 	if token == "" {
@@ -277,7 +288,7 @@ func (s *session) inside(p *patience, statement *statement, body []byte) (*reply
 		switch {
 		case isLost(err):
 			err = s.replayAfter(p, "", err.Error())
-		case err != nil && !gaveUp(err):
+		case err != nil && !gaveUp(err) && !isFinal(err):
 			if p.endedInDoubt() {
 				s.abort(p.ctx, err)
 			} else if !s.tx.hasBegun {
@@ -323,7 +334,7 @@ func beginAdvice(r *reply) string {
 func (s *session) commit(p *patience, body []byte) (*reply, error) {
 	tx, inDoubt := s.tx, false
 	for {
-		r, err := s.request(p, body, s.token, repeatIf(inDoubt), "")
+		r, err := s.requestInAnyEdition(p, body, s.token, repeatIf(inDoubt), "")
 		switch {
 		case isLost(err):
 			inDoubt, err = true, p.wait(err.Error())
@@ -370,7 +381,7 @@ func (s *session) commit(p *patience, body []byte) (*reply, error) {
 func (s *session) rollBack(ctx context.Context, body []byte) (*reply, error) {
 	p, cancel := s.briefPatience(ctx)
 	defer cancel()
-	r, err := s.request(p, body, s.token, "", "")
+	r, err := s.requestInAnyEdition(p, body, s.token, "", "")
 	if err == nil && r.cause != "unavailable" {
 		return s.accept(r)
 	}
@@ -419,6 +430,9 @@ func (s *session) abort(ctx context.Context, why error) *Error {
 			_ = other.tryToDiscard(context.Background(), tx)
 		}(newSession(s.cluster))
 	}
+	if isFinal(why) {
+		return why.(*Error)
+	}
 	return failure
 }
 
@@ -450,7 +464,7 @@ func (s *session) settle(p *patience) error {
 // discard rolls the transaction back, even if its BEGIN has not arrived yet. It returns why it had ended.
 func (s *session) discard(p *patience, tx *transaction) (cause string, err error) {
 	for {
-		r, err := s.request(p, nil, tx.tokenAfter, "&close"+tx.identity, "")
+		r, err := s.requestInAnyEdition(p, nil, tx.tokenAfter, "&close"+tx.identity, "")
 		switch {
 		case isLost(err):
 			err = p.wait(err.Error())
@@ -502,7 +516,7 @@ attempts:
 			case isLost(err):
 				cause, why = "", err.Error()
 				continue attempts
-			case gaveUp(err):
+			case gaveUp(err) || isFinal(err):
 				return err
 			case err != nil:
 				return aborted(cause, "the transaction was lost, and its replay failed: "+err.Error())

@@ -19,7 +19,7 @@ var (
 	hostPattern = regexp.MustCompile(`^(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?$`)
 )
 
-const optionNames = "failover_timeout, statement_timeout, level, replay, transaction_mode, foreign_keys, " +
+const optionNames = "edition, failover_timeout, statement_timeout, level, replay, transaction_mode, foreign_keys, " +
 	"foreign_keys_after_script, single_connection, scan_type, parse_time, ca, cert, key"
 
 const readCommitted = "read_committed"
@@ -34,7 +34,8 @@ type settings struct {
 	statementTimeout time.Duration // 0: none
 	level            string
 	replay           bool
-	transactionMode  string
+	edition          string   // empty: any
+	transactionMode  string   // empty: the default
 	pragmas          []string // for each new connection
 	foreignKeys      bool     // the URL turns them on
 	singleConnection bool
@@ -61,7 +62,7 @@ func parseSettings(text string) (*settings, error) {
 		return nil, errors.New("the URL must look like rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001/DATABASE, " +
 			"or begin with rqlites:// for TLS; percent-encode / ? and # in a password")
 	}
-	s := &settings{failoverTimeout: 30 * time.Second, level: "linearizable", replay: true, transactionMode: "deferred"}
+	s := &settings{failoverTimeout: 30 * time.Second, level: "linearizable", replay: true}
 	for _, host := range strings.Split(match[3], ",") {
 		node, err := parseNode(strings.TrimSpace(host))
 		if err != nil {
@@ -122,6 +123,8 @@ func parseNode(text string) (string, error) {
 
 func (s *settings) set(name, value string) (err error) {
 	switch name {
+	case "edition":
+		s.edition, err = value, checkChoice(name, value, "1", "2")
 	case "failover_timeout":
 		s.failoverTimeout, err = parseDuration(name, value)
 	case "statement_timeout":

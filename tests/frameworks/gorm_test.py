@@ -1,4 +1,4 @@
-"""The tests and the example of clients/go/rqlitegorm, with the manual's URL and a secure cluster."""
+"""The tests and the example of clients/go/rqlitegorm, in both editions of a secure cluster."""
 
 import os
 import subprocess
@@ -7,11 +7,22 @@ from application import application, run_tests
 from install import GORM
 
 
+def run_go_tests(url):
+    environment = {**os.environ, "RQLITEPP_TEST_URL": url}
+    done = subprocess.run(
+        [GORM / "tests", "-test.v"], env=environment, capture_output=True, text=True, timeout=300, check=False
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
 def test_dialect():
     with application(size=1) as shop:
-        environment = {**os.environ, "RQLITEPP_TEST_URL": shop.setting("Go")}
-        subprocess.run([GORM / "tests"], env=environment, check=True, timeout=300)
+        run_go_tests(shop.adapt("rqlites://USER:SECRET@db1,db2,db3/shop?ca=ca.pem&transaction_mode=read_committed"))
         assert shop.rows("SELECT stock FROM products") == [[4]]
+        shop.add_database("second")
+        shop.cluster.any().json("POST", "/d/second/db/execute", ["PRAGMA edition=2"])
+        assert "SKIP" not in run_go_tests(shop.adapt("rqlites://USER:SECRET@db1,db2,db3/second?ca=ca.pem&edition=2"))
 
 
 if __name__ == "__main__":

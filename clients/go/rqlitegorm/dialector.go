@@ -1,11 +1,14 @@
 // Package rqlitegorm is GORM's dialect for rqlite++. It is the SQLite dialect, except that it keeps FOR UPDATE, which
-// transaction_mode=read_committed depends on. It is a module of its own, so that the driver does not depend on GORM.
+// transaction_mode=read_committed depends on. With edition=2, that is the default mode of its transactions. It is a
+// module of its own, so that the driver does not depend on GORM.
 //
 //	db, err := gorm.Open(rqlitegorm.Open(url), &gorm.Config{})
 package rqlitegorm
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -13,6 +16,7 @@ import (
 	"gorm.io/driver/sqlite"
 	"gorm.io/gorm"
 	"gorm.io/gorm/clause"
+	"gorm.io/gorm/logger"
 
 	_ "rqlitepp" // registers the driver
 )
@@ -33,6 +37,30 @@ func (d dialector) Initialize(db *gorm.DB) error {
 	}
 	delete(db.ClauseBuilders, clause.Locking{}.Name()) // SQLite's builder writes nothing
 	return warnAboutReusedIDs(db)
+}
+
+// Migrator is SQLite's, except for the strings in a view.
+func (d dialector) Migrator(db *gorm.DB) gorm.Migrator {
+	migrator := d.Dialector.Migrator(db).(sqlite.Migrator)
+	migrator.Dialector = viewQuoter{d.Dialector, db}
+	return migrator
+}
+
+type viewQuoter struct {
+	sqlite.Dialector
+	db *gorm.DB
+}
+
+// Explain writes the values of CreateView into its SQL. SQLite's dialect uses double quotes, which edition 2 refuses.
+// Defaults keep them, because AutoMigrate would take other quotes for a change.
+func (v viewQuoter) Explain(text string, values ...any) string {
+	if s, edition := v.db.Statement, 0; strings.HasPrefix(text, "CREATE ") {
+		err := s.ConnPool.QueryRowContext(s.Context, "PRAGMA edition").Scan(&edition)
+		if edition != 1 && !errors.Is(err, sql.ErrNoRows) { // an older server returns no row
+			return logger.ExplainSQL(text, nil, "'", values...)
+		}
+	}
+	return v.Dialector.Explain(text, values...)
 }
 
 // SavePoint reports the error that SQLite's dialect discards.
