@@ -55,17 +55,14 @@ def connect(
 
 def create_database(url: str, **options: object) -> None:
     """Creates the database of the URL, unless it exists. The user needs the permission `databases`.
-
     With edition=2, which also needs `query` and `execute`, a database without any table gets that edition, because an
-    earlier call may have been interrupted. Any other database keeps its edition, and a mismatch is an error.
-    """
+    earlier call may have been interrupted. Any other database keeps its edition, and a mismatch is an error."""
     settings = _url.parse(url, options)
     _manage("PUT", settings)
     if settings.edition == 2:
         session = Session(dataclasses.replace(settings, edition=None))
         with contextlib.closing(Connection(BlockingTransport(settings), session, None, True, {})) as db:
-            is_new = "SELECT count(*) = 0 FROM sqlite_schema"
-            if db.execute("PRAGMA edition").fetchone() == (1,) and db.execute(is_new).fetchone() == (1,):
+            if db.execute("SELECT count(*) FROM sqlite_schema").fetchone() == (0,):
                 db.execute("PRAGMA edition=2")
     if settings.edition:
         Connection(BlockingTransport(settings), Session(settings), None, True, {}).close()
