@@ -59,6 +59,7 @@ CLIENTS = {
     "rqlitepp-mlflow": PythonDriver("driver_mlflow_test.py", "mlflow-skinny", "alembic", "pandas"),
     "rqlitepp-sqlalchemy": PythonDriver("driver_sqlalchemy_test.py", "sqlalchemy", "greenlet", "alembic", "pytest"),
     "rqlitepp-django": PythonDriver("driver_django_test.py", "django", source="django"),
+    "rqlitepp-pytest": PythonDriver("driver_django_pytest_test.py", "pytest-django", "pytest-xdist", "django"),
     "rqlitepp-migrations": PythonDriver("driver_django_migrations_test.py", "django"),
     "rqlitepp-alembic": PythonDriver("driver_alembic_test.py", "alembic", "greenlet"),
     "rqlitepp-workers": PythonDriver("driver_workers_test.py", "django"),
