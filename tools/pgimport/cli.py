@@ -102,6 +102,18 @@ def parse_arguments() -> tuple[str, Options]:
     )
 
 
+def mark_as_imported(db: sqlite3.Connection, options: Options) -> None:
+    """`.app add` chooses settings by the application ID: "RQP" and a letter (src/admin/shell/app_rules.cc)."""
+    letter = next((name[0] for name, stack in STACKS.items() if stack is options.stack), "n")
+    letter = "t" if options.stack is JDBC_WITH_TEXT_TIMES else letter
+    mark = b"RQP" + (letter.upper() if options.means_postgresql else letter).encode()
+    earlier = db.execute("PRAGMA application_id").fetchone()[0].to_bytes(4, "big", signed=True)
+    if earlier.startswith(b"RQP") and earlier.lower() != mark.lower():
+        mark = b"RQPn"  # the file now has two encodings
+    if earlier.startswith(b"RQP") or not any(earlier):
+        db.execute(f"PRAGMA application_id = {int.from_bytes(mark, 'big')}")
+
+
 def import_into(path: Path, dump: Dump, options: Options, before_commit: Callable[[], object]) -> tuple[Import, bool]:
     """Also returns whether the rows have reached the main file."""
     if sqlite3.sqlite_version_info < (3, 35):
@@ -118,6 +130,7 @@ def import_into(path: Path, dump: Dump, options: Options, before_commit: Callabl
             work = Import(dump, db, options, path.parent)
             with progress.showing(lambda: work.step):
                 work.run()
+            mark_as_imported(db, options)
             before_commit()
             db.execute("COMMIT")
             on_failure.pop_all()
