@@ -18,7 +18,7 @@ from pathlib import Path
 from unittest import mock
 
 from harness import Cluster, run_tests, wait_for
-from postgresql_test import IMPORT, TOP, check_refused, imported, pg_dump, psql
+from postgresql_test import IMPORT, TOP, check_refused, imported, pg_dump, postgresql, psql
 
 sys.path.insert(0, IMPORT)
 from pgimport.cli import import_into
@@ -163,12 +163,24 @@ def test_notes_are_grouped_and_ordered_by_danger():
     assert positions == sorted(positions) and report.count("sorts alphabetically") == 1, report
 
 
-def test_the_report_ends_with_the_settings_of_the_manual():
-    manual = (TOP / "docs/develop/application.md").read_text()
-    for stack, option in (("Django", ', "compatibility": "postgresql"'), ("SQLAlchemy", "&compatibility=postgresql")):
-        with opened(dump_of("shop"), "--for", stack) as (_, report):
-            settings = report.splitlines()[-1].strip()
-        assert option in settings and f"#{stack.lower()}) | `{settings.replace(option, '')}`" in manual, settings
+def test_app_add_chooses_the_settings_for_an_import():
+    (manual,) = re.findall(r"```bash\n(.*?)```", (TOP / "docs/migrate/postgresql.md").read_text(), re.DOTALL)
+    dump_of("shop")
+    with Cluster(1) as cluster:
+        Path(cluster.base, "cluster").mkdir()
+        Path(cluster.base, "cluster/admin.toml").write_text(f'host = "127.0.0.1"\nport = {cluster.start().any().http}')
+        for name, flags, stack, has_option in (
+            ("a", "django --compatibility postgresql", "django", True),
+            ("b", "jdbc --text-times --time-zone UTC", "spring", True),
+            ("c", "jdbc --time-zone UTC", "spring", False),
+        ):
+            script = manual.replace("django --compatibility postgresql", flags).replace("root mydb", "root shop")
+            script = script.replace("--for django --from", f"--for {stack} --from").replace("mydb", name)
+            for commands in (script, f"rqlite --profile cluster/admin.toml -e '.app add {name} --for {stack}'"):
+                how = {"cwd": cluster.base, "env": postgresql(), "capture_output": True, "text": True}
+                done = subprocess.run(["sh", "-c", commands], check=False, **how)
+                assert done.returncode == 0 and "was imported" not in done.stderr, done
+                assert bool(re.search(r"compatibility\W+postgresql", done.stdout)) == has_option, done
 
 
 def test_a_foreign_key_does_not_move_to_a_namesake():

@@ -213,7 +213,7 @@ class Scripts(ShellTest):
             [
                 "/db/request?blob_array=&exact=",
                 "/db/query?blob_array=&level=weak"
-                "&q=SELECT+name+FROM+sqlite_master+WHERE+type%3D%22table%22+ORDER+BY+name+ASC",
+                "&q=SELECT+name+FROM+sqlite_master+WHERE+type%3D%27table%27+ORDER+BY+name+ASC",
                 "/db/execute?blob_array=&exact=",
             ],
         )

@@ -98,7 +98,8 @@ class Report:
             for subjects, note in sorted(notes):
                 yield f"note: {', '.join(subjects)}: {note}" if subjects else f"note: {note}"
         if self.stack.settings:
-            yield f"\nConnect with these settings, and your own hosts, database and user:\n  {self.stack.settings}"
+            yield "\nThe shell's .app add NAME --from FILE loads the file and prints settings. If you use .restore:"
+            yield f"Connect with these settings, and your own hosts, database and user:\n  {self.stack.settings}"
 
     def _warning(self) -> Iterator[str]:
         if self._at_risk:

@@ -56,7 +56,7 @@ class Stack:
     has_sequence_tables: bool = False
     has_type_modifiers: bool = True
     index_suffixes: tuple[str, ...] = ()  # of the unique constraints that its migrations remove with DROP INDEX
-    settings: str = ""  # those of docs/develop/application.md, with compatibility=postgresql
+    settings: str = ""  # for a database that `.app add` has not created
 
 
 def to_milliseconds(text: str, to: Destination) -> datetime.datetime:

@@ -5,6 +5,7 @@
 #include "base/go_text.h"
 #include "base/letters.h"
 #include "base/strings.h"
+#include "connect/settings.h"
 #include "shell/files.h"
 #include "shell/script.h"
 #include "shell/session.h"
@@ -29,6 +30,12 @@ const std::vector<Session::Command>& Session::commands() {
   static const std::vector<std::string> kFile{"FILE"};
   static const std::vector<Command> kCommands{
       {".activity", "", "Show running statements and open transactions of all nodes", &Session::run_activity, {}, true},
+      {".app",
+       "add NAME [--for STACK] [--from FILE]",
+       "Create a database and user for an application, and print its settings",
+       &Session::run_app,
+       {"add", "--for", "--from"},
+       true},
       {".backfill",
        "[--from KEY] [--to KEY] [--rows N] [--unchecked] TABLE STATEMENT",
        "Run a write with 'rowid BETWEEN :first AND :last' in short batches",
@@ -67,6 +74,7 @@ const std::vector<Session::Command>& Session::commands() {
        "Dump the database in SQL text to FILE, optionally limited to TABLEs",
        &Session::run_dump,
        {"FILE", "TABLE"}},
+      {".edition", "[1|2]", "Show the edition, or change it after a check", &Session::run_edition, {"1", "2"}, true},
       {".erase", "", "Erase deleted data from the files of all nodes", &Session::run_erase, {}, true},
       {".exit", "", "Exit this program", &Session::run_exit},
       {".expvar", "", "Show expvar (Go runtime) information for connected node", &Session::run_expvar},
@@ -222,7 +230,8 @@ const Session::Command* Session::find_command(std::string_view line) const {
   word = lower_case(word);
   for (const Command& command : commands())
     if (command.name == word &&
-        (settings_.style != Style::Piped || !command.ours || concerns_databases(word) || concerns_users(word)))
+        (settings_.style != Style::Piped || !command.ours || concerns_databases(word) || concerns_users(word) ||
+         word == ".app" || word == ".edition"))
       return &command;
   return nullptr;
 }
@@ -281,6 +290,7 @@ std::vector<std::string> Session::command_names() const {
 std::vector<std::string> Session::choices(std::string_view before) {
   const std::string name = lower_case(before.substr(0, before.find(' ')));
   if (concerns_users(name)) return user_choices(argument_words(before));
+  if (name == ".app" && before.ends_with(" --for")) return {connect::kStackNames.begin(), connect::kStackNames.end()};
   const auto command = std::ranges::find(commands(), name, &Command::name);
   if (command == commands().end()) return {};
   std::vector<std::string> choices = command->choices;
@@ -391,10 +401,15 @@ void Session::run_show(const std::string&) {
   print(text);
 }
 
+// rqlite v10 gets the requests of its own shell, whose double quotes are an error in edition 2.
 void Session::run_tables(const std::string&) {
-  fixed_query("SELECT name FROM sqlite_master WHERE type=\"table\" ORDER BY name ASC");
+  const std::string type = client_.is_v10() ? "\"table\"" : "'table'";
+  fixed_query("SELECT name FROM sqlite_master WHERE type=" + type + " ORDER BY name ASC");
 }
-void Session::run_indexes(const std::string&) { fixed_query("SELECT sql FROM sqlite_master WHERE type=\"index\""); }
+void Session::run_indexes(const std::string&) {
+  const std::string type = client_.is_v10() ? "\"index\"" : "'index'";
+  fixed_query("SELECT sql FROM sqlite_master WHERE type=" + type);
+}
 void Session::run_schema(const std::string&) {
   fixed_query("SELECT sql FROM sqlite_master WHERE sql IS NOT NULL ORDER BY rowid ASC");
 }

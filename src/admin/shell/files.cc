@@ -135,7 +135,7 @@ Result<std::size_t> FileSource::read(char* into, std::size_t size) {
   return given;
 }
 
-Result<std::unique_ptr<WholeFile>> WholeFile::create(const std::string& path) {
+Result<std::unique_ptr<WholeFile>> WholeFile::create(const std::string& path, mode_t new_mode) {
   struct stat info {};
   const bool exists = ::stat(path.c_str(), &info) == 0;
   if (exists && !S_ISREG(info.st_mode)) {
@@ -144,7 +144,7 @@ Result<std::unique_ptr<WholeFile>> WholeFile::create(const std::string& path) {
     return std::unique_ptr<WholeFile>(new WholeFile(fd, path, {}));
   }
   const std::string temporary = path + ".part-" + std::to_string(::getpid());
-  const mode_t mode = exists ? (info.st_mode | 0600U) & 0644U : 0644U;  // a private file stays private
+  const mode_t mode = exists ? (info.st_mode | 0600U) & 0644U : new_mode;  // a private file stays private
   const int fd = ::open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
   if (fd < 0) return fail(Errc::Io, open_problem(path, errno));
   return std::unique_ptr<WholeFile>(new WholeFile(fd, path, temporary));

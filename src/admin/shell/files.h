@@ -72,7 +72,7 @@ class FileSource final : public web::BodySource {
 // file (a device, a pipe) is written directly.
 class WholeFile {
  public:
-  static Result<std::unique_ptr<WholeFile>> create(const std::string& path);
+  static Result<std::unique_ptr<WholeFile>> create(const std::string& path, mode_t new_mode = 0644);
   ~WholeFile();  // not finished: the target is as it was
   Result<> write(std::string_view bytes);
   Result<> finish();

@@ -81,6 +81,7 @@ void Session::restore_through_file(const std::string& path, const std::string& e
   const std::optional<web::Response> response = upload_database(std::move(load), /*is_image=*/true);
   if (response && response->status == 412) return refuse({Errc::Busy, kChangedMeanwhile});
   if (response) report_restore(*response, path, /*is_image=*/true);
+  if (!failed_) check_loaded_data();
 }
 
 }  // namespace rq::shell

@@ -150,6 +150,7 @@ void Session::rewind_to(const std::string& target, const std::string& index) {
         (body["restored"]["proven"].truth() ? ": proven.\n" : ": not proven.\n"));
   if (!body["undo"].text().empty()) print("To undo: .rewind " + body["undo"].text() + "\n");
   if (!body["warning"].text().empty()) note(body["warning"].text());
+  check_loaded_data();
 }
 
 }  // namespace rq::shell

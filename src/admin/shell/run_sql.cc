@@ -13,6 +13,7 @@
 
 #include "base/assert.h"
 #include "shell/session.h"
+#include "sql/edition.h"
 #include "sql/tuning.h"
 
 namespace rq::shell {
@@ -51,7 +52,9 @@ void Session::execute_sql(std::string_view text) {
   const std::vector<session::Statement> statements = session::split(text);
   // rqlite v10 sends a line as it is, and shows the last result only.
   if (settings_.style == Style::Piped) {
-    const auto refused = [this](const session::Statement& one) { return refused_as_selection(one.facts.text); };
+    const auto refused = [this](const session::Statement& one) {
+      return refused_as_selection(one.facts.text) || refused_as_edition(one);
+    };
     if (std::ranges::none_of(statements, refused)) submit(text, statements);
     return;
   }
@@ -65,6 +68,7 @@ void Session::execute_sql(std::string_view text) {
     counted = begin;
     const std::string_view own_text = text.substr(begin, statement.facts.text.size() + 1);  // with its semicolon
     roll_back_after_error();
+    if (refused_as_edition(statement)) continue;
     if (dry_run_)
       submit_in_dry_run(own_text, statement);
     else if (!skipped_as_nested(statement))
@@ -97,6 +101,12 @@ void Session::refuse_statement(const std::string& problem) {
   flush();
   if (!skipping_) result_error(problem);
   roll_back_after_error();
+}
+
+bool Session::refused_as_edition(const session::Statement& statement) {
+  if (!sql::sets_edition(statement.facts)) return false;
+  refuse_statement("the shell changes the edition only after a check; use the command .edition");
+  return true;
 }
 
 void Session::begin_dry_run() {

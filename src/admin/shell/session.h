@@ -45,6 +45,10 @@ class Session {
     std::string freshness;
     std::string encoding;  // of files and of standard input; empty: see text/decoder.h
     std::string ca_file;   // for the driver URL of a new token
+    struct {
+      std::string directory;  // of --profile; empty: there is none
+      std::string text;       // for another profile there, with all keys but `database`
+    } profile;
   };
   Session(Client& client, Settings settings) : client_(client), connection_(client), settings_(std::move(settings)) {}
   ~Session();
@@ -167,6 +171,7 @@ class Session {
   void submit_in_dry_run(std::string_view text, const session::Statement& statement);
   bool skipped_as_nested(const session::Statement& statement);
   void refuse_statement(const std::string& problem);
+  bool refused_as_edition(const session::Statement& statement);  // true: the error was reported
   void skip(session::Kind kind);
   void wait_for_end_of_transaction();
   void follow_connection(const Held& sent, const Result<Connection::Reply>& reply);
@@ -210,6 +215,15 @@ class Session {
   void run_stepdown(const std::string& argument);
   void run_tables(const std::string& argument);
   void run_timer(const std::string& argument);
+  // app_command.cc
+  class NewApplication;
+  void run_app(const std::string& argument);
+  // edition.cc
+  void run_edition(const std::string& argument);
+  std::string current_database();  // empty: the user's default database is unknown
+  Result<> change_edition(int edition);
+  void note_edition_findings(const std::string& path);  // "d/NAME/", or empty
+  void check_loaded_data();                             // notes them, if the current database is in edition 2
   // backfill_command.cc
   void run_backfill(const std::string& argument);
   // watch_command.cc
@@ -248,6 +262,7 @@ class Session {
   std::optional<Json> request_access(web::Request request, int* status = nullptr);  // nothing: an error was reported
   void warn(const std::string& text) const;
   void report_access_change(const Json& response, const std::string& text);
+  void warn_of_pending_nodes(const Json& response) const;
   void note_missing_objects(const std::vector<std::string>& permissions, const std::string& database = {});
   void run_users(const std::string& argument);
   void run_user(const std::string& argument);
@@ -277,6 +292,8 @@ class Session {
   class CsvImport;  // import_command.cc
   void run_import(const std::string& argument);
   void run_restore(const std::string& argument);
+  // Writes a SQLite file with its journals, or the result of a dump, to the new file `copy`. Either may be compressed.
+  Result<> copy_as_database(const std::string& path, const std::string& copy);
   void report_restore(const web::Response& response, const std::string& path, bool is_image);
   void restore_through_file(const std::string& path, const std::string& encoding, bool offline);  // large_restore.cc
   std::optional<web::Response> upload_database(web::Request request, bool is_image);  // nothing: an error was reported

@@ -3,6 +3,7 @@
 #include "shell/database_file.h"
 #include "shell/effect.h"
 #include "shell/files.h"
+#include "shell/local_load.h"
 #include "shell/session.h"
 #include "shell/text_input.h"
 #include "text/line_ends.h"
@@ -82,6 +83,10 @@ Result<> read_sql(Upload& upload, const std::string& path, std::unique_ptr<TextI
   return {};
 }
 
+Result<DatabaseFile> journals_of(const std::string& path, bool packed) {
+  return packed ? DatabaseFile{nullptr, ignored_journal_note(path)} : with_journals(path);
+}
+
 // Removes the option from `argument`, if it is one of several words.
 bool take_option(std::string& argument, const std::string& option) {
   const std::size_t at = (" " + argument + " ").find(" " + option + " ");
@@ -142,11 +147,42 @@ bool Session::download_backup(const std::string& path, std::string_view what) {
 }
 
 bool Session::include_journals(const std::string& path, bool packed, std::unique_ptr<FileSource>& file) {
-  Result<DatabaseFile> whole = packed ? DatabaseFile{nullptr, ignored_journal_note(path)} : with_journals(path);
+  Result<DatabaseFile> whole = journals_of(path, packed);
   if (!whole) return error(whole.error()), false;
   if (!whole->note.empty()) note(whole->note);
   if (whole->copy) file = std::move(whole->copy);
   return true;
+}
+
+Result<> Session::copy_as_database(const std::string& path, const std::string& copy) {
+  RQ_TRY(Upload upload, upload_of(path));
+  RQ_TRY(const auto dump, upload.is_image ? std::unique_ptr<TextInput>() : open_sql(path, settings_.encoding));
+  const auto convert = [&]() -> Result<> {
+    if (dump->peek(100).find("-- PostgreSQL database dump") != std::string_view::npos)
+      return fail(Errc::BadRequest, "this is a dump of PostgreSQL; convert it with rqlite-pg-import");
+    Progress progress("convert", settings_.style != Style::Piped);
+    return load_locally(*dump, copy, /*foreign_keys=*/false, progress);
+  };
+  const auto unpack = [&]() -> Result<> {
+    RQ_TRY(DatabaseFile whole, journals_of(path, upload.packed));
+    if (!whole.note.empty()) note_on_stderr(whole.note);
+    RQ_TRY(const std::unique_ptr<WholeFile> out, WholeFile::create(copy));
+    const text::Sink write = [&](std::string_view bytes) { return out->write(bytes); };
+    text::Unpacker unpacker;
+    for (std::string piece(1U << 20U, '\0'); !interrupted();) {
+      RQ_TRY(const std::size_t size, (whole.copy ? whole.copy : upload.file)->read(piece.data(), piece.size()));
+      if (size == 0) {
+        RQ_CHECK(unpacker.end(write));
+        return out->finish();
+      }
+      RQ_CHECK(unpacker.add(std::string_view(piece).substr(0, size), write));
+    }
+    return fail(Errc::Canceled, "interrupted");
+  };
+  const Result<> done = upload.is_image ? unpack() : convert();
+  if (done) return {};
+  const std::string advice = done.error().code == Errc::NoSpace ? "; set TMPDIR to a directory with more space" : "";
+  return fail(done.error().code, path + ": " + done.error().text() + advice);
 }
 
 std::optional<web::Response> Session::upload_database(web::Request request, bool is_image) {
@@ -241,6 +277,7 @@ void Session::run_restore(const std::string& argument) {
   if (limits_text && response->status == 413 && effect_of(*response) == WriteEffect::None)
     return restore_through_file(path, encoding, offline);
   report_restore(*response, path, is_image);
+  if (!failed_ && status->has("memory")) check_loaded_data();
 }
 
 void Session::report_restore(const web::Response& response, const std::string& path, bool is_image) {
@@ -270,7 +307,8 @@ void Session::report_restore(const web::Response& response, const std::string& p
 void Session::run_boot(const std::string& argument) {
   if (argument.empty()) return error("please specify an input file to boot with");
   if (refused_in_transaction(".boot") || refused_as_database_and_file(".boot", argument)) return;
-  if (!request({.method = "GET", .target = "status"}, StatusForm::Colon)) return;
+  const auto status = request({.method = "GET", .target = "status"}, StatusForm::Colon);
+  if (!status) return;
   auto upload = upload_of(argument);
   if (!upload || !upload->is_image) return error(argument + " is not a valid SQLite file");
   if (!include_journals(argument, upload->packed, upload->file)) return;
@@ -287,6 +325,7 @@ void Session::run_boot(const std::string& argument) {
   }
   if (const std::string_view warning = response->header("X-Rqlite-Warning"); !warning.empty()) note(warning);
   print("Node booted successfully.\n");
+  if (Json::parse(status->body).value_or(Json()).has("memory")) check_loaded_data();
 }
 
 }  // namespace rq::shell

@@ -79,6 +79,10 @@ void Session::warn(const std::string& text) const {
 
 void Session::report_access_change(const Json& response, const std::string& text) {
   print(text + "\n");
+  warn_of_pending_nodes(response);
+}
+
+void Session::warn_of_pending_nodes(const Json& response) const {
   if (response["pending"].elements().empty()) return;
   warn("this change is saved, but NOT CONFIRMED by " + joined(texts_of(response["pending"])) +
        ".\nUntil a node has caught up, it may accept the earlier users, permissions and tokens, and refuse new ones.\n"

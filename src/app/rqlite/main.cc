@@ -84,6 +84,8 @@ Result<Session::Settings> settings_of(const Options& options, Style style) {
                              .encoding = options.encoding};
   std::error_code ignored;
   if (!options.ca_cert.empty()) settings.ca_file = std::filesystem::absolute(options.ca_cert, ignored).string();
+  if (options.profile) settings.profile.directory = app::profile_directory(*options.profile);
+  if (options.profile) settings.profile.text = app::profile_text(options, settings.profile.directory);
   if (!options.mode.empty()) {
     const auto mode = mode_of(options.mode);
     if (!mode) return fail(Errc::BadRequest, "invalid mode '" + options.mode + "'. Use " + mode_choices());
