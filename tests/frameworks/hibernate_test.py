@@ -34,8 +34,10 @@ def url(cluster, options):
 def test_tables_and_mutations_match_the_stock_dialect():
     with Cluster(1, ["-tx-turn-timeout=1h"]) as stock, Cluster(1, ["-tx-turn-timeout=1h"]) as ours:
         stock.start()
-        ours.start().nodes[0].json("POST", "/db/execute", ["PRAGMA row_locks=ON"])
-        java("Mappings", url(stock, "transaction_mode=deferred"), url(ours, "transaction_mode=read_committed"))
+        ours.start().nodes[0].json("POST", "/db/execute", ["PRAGMA edition=2"])
+        java(
+            "Mappings", url(stock, "transaction_mode=deferred"), url(ours, "edition=2&transaction_mode=read_committed")
+        )
 
 
 def compare_expressions(zone, option=""):

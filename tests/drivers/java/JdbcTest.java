@@ -161,8 +161,8 @@ public final class JdbcTest {
         java.sql.Driver driver = DriverManager.getDriver(url);
         equal(db.getMetaData().getDriverVersion(), driver.getMajorVersion() + "." + driver.getMinorVersion() + ".0");
         Properties properties = new Properties();
-        properties.putAll(Map.of("foreign_keys", false, "date_class", "text"));
-        try (Connection own = DriverManager.getConnection(url + "?foreign_keys=on", properties)) {
+        properties.putAll(Map.of("foreign_keys", false, "date_class", "text", "edition", 1));
+        try (Connection own = DriverManager.getConnection(url + "?foreign_keys=on&edition=2", properties)) {
             equal(column(own.createStatement().executeQuery("PRAGMA foreign_keys")), List.of(0));
             equal(column(db.createStatement().executeQuery("PRAGMA foreign_keys")), List.of(1));
             equal(own.getWarnings().getMessage().contains("date_class"), true);

@@ -250,6 +250,7 @@ final class Cluster {
             case 401 -> Failure.named("SQLITE_AUTH",
                     "unauthorized: check the user, the password and the user's permissions for this database");
             case 404 -> Failure.named(Failure.UNAVAILABLE, text);
+            case 412 -> Failure.wrongEdition(text);
             case 413 -> Failure.named("SQLITE_TOOBIG", text);
             case 503 -> Failure.named("SQLITE_BUSY", text);
             default -> Failure.named("SQLITE_ERROR", text);

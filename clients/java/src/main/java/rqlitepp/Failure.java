@@ -66,6 +66,14 @@ final class Failure extends Exception {
         return new Failure(Kind.REPORTED, ABORTED, cause, message);
     }
 
+    static Failure wrongEdition(String message) {
+        return new Failure(Kind.REPORTED, UNAVAILABLE, "edition", message);
+    }
+
+    boolean isWrongEdition() {
+        return abortCause.equals("edition");
+    }
+
     static boolean isReplayed(String cause) {
         return cause.equals("failover") || cause.equals("disconnect");
     }

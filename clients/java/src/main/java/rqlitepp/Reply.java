@@ -11,9 +11,9 @@ import java.util.List;
  * @param replayContext gives a replay the same times and random values; may be empty
  */
 record Reply(List<Result> results, String token, String state, String cause, boolean wasLogged, long size, long term,
-        String tokenAfter, String replayContext) {
+        String tokenAfter, String replayContext, long edition) {
     /** For a BEGIN, a COMMIT or a ROLLBACK that has succeeded without a response. */
-    static final Reply NONE = new Reply(List.of(), "", "none", "", false, 0, 0, "", "");
+    static final Reply NONE = new Reply(List.of(), "", "none", "", false, 0, 0, "", "", 1);
 
     /** Throws UncheckedIOException if a {@link Spool} fails. Only replies with digests can be compared. */
     static Reply parse(Spool body, long requestNumber, boolean withDigests) throws Failure {
@@ -46,6 +46,7 @@ record Reply(List<Result> results, String token, String state, String cause, boo
         String replayContext = "";
         boolean wasLogged = false;
         long term = 0;
+        long edition = 1; // Release 6 has no other, and does not report it
         long echoedNumber = requestNumber; // Release 4 does not echo it
         for (boolean more = json.beginObject(); more; more = json.nextMember()) {
             String name = json.name();
@@ -59,6 +60,7 @@ record Reply(List<Result> results, String token, String state, String cause, boo
                 case "transaction" -> state = json.string();
                 case "cause" -> cause = json.string();
                 case "term" -> term = json.integer();
+                case "edition" -> edition = json.integer();
                 case "request_number" -> echoedNumber = json.integer();
                 default -> json.skipValue();
             }
@@ -70,7 +72,7 @@ record Reply(List<Result> results, String token, String state, String cause, boo
         if (echoedNumber != requestNumber) {
             throw Failure.lost("the response belongs to another request");
         }
-        return new Reply(results, token, state, cause, wasLogged, size, term, tokenAfter, replayContext);
+        return new Reply(results, token, state, cause, wasLogged, size, term, tokenAfter, replayContext, edition);
     }
 
     /** The arrays "results" and "statements" describe the same statements. Returns the number of elements. */
@@ -108,7 +110,7 @@ record Reply(List<Result> results, String token, String state, String cause, boo
     /** Without the result of a BEGIN that was sent first. It shares the others. */
     Reply afterBegin() {
         return new Reply(results.subList(1, results.size()), token, state, cause, wasLogged, size, term,
-                tokenAfter, replayContext);
+                tokenAfter, replayContext, edition);
     }
 
     String causeOr(String fallback) {

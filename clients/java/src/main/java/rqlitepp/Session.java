@@ -29,6 +29,8 @@ final class Session {
 
     private final Settings settings;
     private final Cluster cluster;
+    /** A parameter of every request that does not only end a transaction; may be empty. */
+    private final String edition;
     private String token = "";
     private Transaction transaction;
     private Failure aborted;
@@ -47,23 +49,28 @@ final class Session {
     Session(Settings settings) throws SQLException {
         this.settings = settings;
         cluster = new Cluster(settings);
+        edition = settings.edition == 0 ? "" : "&edition=" + settings.edition;
     }
 
     boolean inTransaction() {
         return transaction != null || aborted != null;
     }
 
-    /** Applies the settings. Fails unless some node accepts the user and the database. */
+    /** Applies the settings. Fails unless some node accepts the user, the database and the edition. */
     void open(Deadline deadline) throws Failure {
         String body = settings.foreignKeys == null ? "" : "[\"PRAGMA foreign_keys=" + settings.foreignKeys + "\"]";
-        renewToken(deadline, body).check();
+        Reply reply = renewToken(deadline, body);
+        reply.check();
+        if (reply.edition() < settings.edition) {
+            throw Failure.wrongEdition("the server is too old for edition=2; upgrade every node, or remove the option");
+        }
     }
 
     /** Only outside of a transaction. The body must be safe to repeat. */
     private Reply renewToken(Deadline deadline, String body) throws Failure {
         while (true) {
             try {
-                return accept(request(deadline, body, token, "", null));
+                return accept(request(deadline, body, token, edition, null));
             } catch (Failure e) {
                 waitIfLost(deadline, e);
             }
@@ -189,7 +196,7 @@ final class Session {
         try {
             while (reply == null) {
                 try {
-                    reply = request(deadline, body, token, inDoubt ? REPEAT : "", key);
+                    reply = request(deadline, body, token, edition + (inDoubt ? REPEAT : ""), key);
                 } catch (Failure e) {
                     boolean stale = e.name.equals(Failure.STALE);
                     inDoubt |= stale ? System.nanoTime() - begun > RECORD_NANOS
@@ -251,7 +258,7 @@ final class Session {
             String cause = null;
             String why;
             try {
-                String query = replayable() + (transaction.isOnLeader() ? "" : transaction.identity);
+                String query = edition + replayable() + (transaction.isOnLeader() ? "" : transaction.identity);
                 Reply reply = request(deadline, body, token, query, null);
                 why = reply.last().error;
                 if (reply.last().code.equals(Failure.ABORTED)) {
@@ -271,7 +278,7 @@ final class Session {
                     return accept(begin == null ? reply : reply.afterBegin());
                 }
             } catch (Failure e) {
-                if (e.kind == Kind.GAVE_UP) {
+                if (e.kind == Kind.GAVE_UP || e.isWrongEdition()) {
                     throw abort(e);
                 }
                 if (e.kind == Kind.REPORTED) {
@@ -323,7 +330,7 @@ final class Session {
                 replay(deadline, cause, reply.last().error);
             }
         } catch (Failure e) {
-            if (!inDoubt && e.kind == Kind.REPORTED && !e.name.equals(Failure.ABORTED)) {
+            if (!inDoubt && e.kind == Kind.REPORTED && !e.name.equals(Failure.ABORTED) && !e.isWrongEdition()) {
                 throw e;
             }
             Failure failure = abort(e);
@@ -381,7 +388,8 @@ final class Session {
 
     /** Ends the transaction, and returns the error for the application. */
     private Failure abort(Failure why) {
-        String cause = why.name.equals(Failure.INTERRUPTED) ? "canceled" : "unavailable";
+        String cause = why.name.equals(Failure.INTERRUPTED) ? "canceled"
+                : why.isWrongEdition() ? "other" : "unavailable";
         Failure failure = why.name.equals(Failure.ABORTED) ? why
                 : Failure.aborted(cause, "the transaction was rolled back: " + why.getMessage());
         Transaction ending = transaction;
@@ -398,7 +406,7 @@ final class Session {
         if (interrupted) {
             Thread.currentThread().interrupt();
         }
-        return failure;
+        return why.isWrongEdition() ? why : failure;
     }
 
     /** Rolls the transaction back, even if its BEGIN has not arrived yet. Returns why it had ended. */
@@ -442,13 +450,13 @@ final class Session {
             String query = transaction.identity;
             for (Transaction.Step step : transaction.history) {
                 String context = step.seen().replayContext();
-                query += replayable() + REPEAT + (context.isEmpty() ? "" : "&replay_context=" + context);
+                query += edition + replayable() + REPEAT + (context.isEmpty() ? "" : "&replay_context=" + context);
                 Reply reply;
                 try {
                     reply = request(deadline, step.body(), token, query, null);
                 } catch (Failure e) {
                     if (e.kind != Kind.LOST) {
-                        throw e.kind == Kind.GAVE_UP ? e : Failure.aborted(cause,
+                        throw e.kind == Kind.GAVE_UP || e.isWrongEdition() ? e : Failure.aborted(cause,
                                 "the transaction was lost, and its replay failed: " + e.getMessage());
                     }
                     cause = null;

@@ -25,7 +25,7 @@ import java.util.regex.Pattern;
 final class Settings {
     static final List<String> OPTIONS = List.of("user", "password", "failover_timeout", "statement_timeout", "level",
             "replay", "transaction_mode", "foreign_keys", "foreign_keys_after_script", "single_connection",
-            "compatibility", "ca", "cert", "key");
+            "compatibility", "edition", "ca", "cert", "key");
 
     private static final Pattern URL = Pattern.compile(
             "(?i:jdbc:rqlite(s?))://(?:([^/?#]*)@)?([^/?#@]+)(?:/([^/?#@]*)/?)?(?:\\?([^#]*))?");
@@ -53,6 +53,8 @@ final class Settings {
     final String foreignKeysAfterScript;
     final boolean singleConnection;
     final boolean meansPostgresql;
+    /** Zero: any. */
+    final int edition;
     final Set<String> unknownProperties = new TreeSet<>();
 
     private final Map<String, String> options = new HashMap<>();
@@ -93,6 +95,7 @@ final class Settings {
         foreignKeysAfterScript = choice("foreign_keys_after_script", "guard", "keep", "restore");
         singleConnection = options.containsKey("single_connection") && isOn("single_connection");
         meansPostgresql = !choice("compatibility", "sqlite", "postgresql", "postgres").equals("sqlite");
+        edition = options.containsKey("edition") ? Integer.parseInt(choice("edition", "1", "2")) : 0;
         unknownProperties.addAll(properties.stringPropertyNames());
         properties.keySet().forEach(name -> unknownProperties.add(name.toString()));
         unknownProperties.removeAll(OPTIONS);

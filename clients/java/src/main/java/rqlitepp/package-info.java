@@ -2,7 +2,7 @@
  * A JDBC driver for rqlite++ that continues when a node fails.
  *
  * <p>Connect through {@link java.sql.DriverManager} or {@link rqlitepp.DataSource}, with every voter in the URL:
- * {@code jdbc:rqlites://USER:SECRET@db1,db2,db3/DATABASE?ca=ca.pem&transaction_mode=read_committed}.
+ * {@code jdbc:rqlites://USER:SECRET@db1,db2,db3/DATABASE?ca=ca.pem&edition=2&transaction_mode=immediate}.
  * Statements are in SQLite's dialect. Give each thread its own connection, normally from a pool.
  *
  * <pre>{@code
