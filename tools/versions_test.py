@@ -11,20 +11,22 @@ import unittest
 from release_builds import TOP, releases
 
 NUMBER = releases()[-1].number + 1
-JAR = r"<artifactId>rqlitepp-(?:jdbc|hibernate)</artifactId>\s*<version>(\d+)\.0\.0<"
+JAR = r"<artifactId>rqlitepp-[\w-]+</artifactId>\s*<version>(\d+)\.0\.0<"
 # In each pattern, the group is the number of the release.
 PLACES = {
     "CMakeLists.txt": r"set\(RQ_RELEASE (\d+)\)",
     "clients/go/version.go": r'Version = "(\d+)\.0\.0"',
     "clients/java/hibernate/pom.xml": JAR,
     "clients/java/pom.xml": JAR,
+    "clients/java/spring/pom.xml": JAR,
     "clients/java/src/main/java/rqlitepp/Driver.java": r"RELEASE = (\d+);",
     "clients/python/rqlitepp/__init__.py": r'__version__ = "(\d+)\.0\.0"',
     # The package can be installed as @libsql/client, so npm must accept it where 0.18 of that one is required.
     "clients/typescript/package.json": r'"version": "0\.18\.(\d+)"',
-    "docs/develop/java.md": r"rqlitepp-(?:jdbc|hibernate):(\d+)\.0\.0",
+    "docs/develop/java.md": r"rqlitepp-[\w-]+:(\d+)\.0\.0",
     "tests/clients/driver-java/pom.xml": JAR,
     "tests/clients/driver-spring/pom.xml": JAR,
+    "tests/clients/driver-spring-jdbc/pom.xml": JAR,
 }
 
 

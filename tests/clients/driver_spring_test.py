@@ -20,10 +20,11 @@ URL = f"jdbc:rqlite://{SINGLE}?transaction_mode=read_committed"
 
 
 class Worker:
-    def __init__(self, name: str, stop: Path) -> None:
+    def __init__(self, name: str, stop: Path, *options: str) -> None:
         self.log = Path(name + ".log")
+        java, *rest = java_command("bank.Bank")
         with self.log.open("w") as log:
-            self.process = subprocess.Popen([*java_command("bank.Bank"), name, stop], stdout=log, stderr=log)
+            self.process = subprocess.Popen([java, *options, *rest, name, stop], stdout=log, stderr=log)
 
     def committed(self) -> list[str]:
         output = self.log.read_text()
@@ -38,10 +39,11 @@ class Worker:
 
 def workers_survive_a_killed_leader() -> None:
     with application() as shop, contextlib.ExitStack() as cleanup:
+        shop.cluster.any().json("POST", "/d/shop/db/execute", ["PRAGMA edition=2"])
         properties = shop.adapt(driver_example("Spring Boot", "develop/java.md"))
         Path("application.properties").write_text(properties)
         stop = Path(shop.cluster.base, "stop")
-        workers = [Worker(name, stop) for name in "ab"]
+        workers = [Worker("a", stop), Worker("b", stop, "-Dspring.flyway.url=${spring.datasource.url}")]
         for worker in workers:
             cleanup.callback(worker.process.kill)
         for worker in workers:

@@ -34,9 +34,10 @@ class Maven:
         write_examples(self.source, folder)
         build([str(TOP / "clients/java/build"), "driver.jar"], folder)
         install = [*maven, "-B", "org.apache.maven.plugins:maven-install-plugin:3.1.3:install-file"]
-        if "rqlitepp-hibernate" in Path(folder, "pom.xml").read_text():
-            build([*environment, str(TOP / "clients/java/hibernate/build"), "dialect.jar", repository], folder)
-            call("mvn", [*install, "-Dfile=dialect.jar"], folder)
+        if "rqlitepp-spring-boot-starter" in Path(folder, "pom.xml").read_text():
+            for module in ("hibernate", "spring"):
+                build([*environment, str(TOP / "clients/java" / module / "build"), f"{module}.jar", repository], folder)
+                call("mvn", [*install, f"-Dfile={module}.jar"], folder)
         call("mvn", [*install, "-Dfile=driver.jar", "dependency:build-classpath", "-Dmdep.outputFile=path"], folder)
         path = Path(folder, "path").read_text()
         javac = ["javac", *("-J" + option for option in JVM_OPTIONS), "-encoding", "UTF-8", "-parameters"]
@@ -76,5 +77,8 @@ class SpringShop:
 CLIENTS = {
     "rqlitepp-java": Maven("driver-java", ["driver_compare_test.py", "java"], "hibernate|flyway|liquibase|jooq"),
     "rqlitepp-spring": SPRING,
+    "rqlitepp-spring-jdbc": Maven(
+        "driver-spring-jdbc", ["driver_spring_jdbc_test.py"], "spring-batch|liquibase|db-scheduler|shedlock"
+    ),
     "availability-spring": Availability("Go", SpringShop()),
 }

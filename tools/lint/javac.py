@@ -15,7 +15,11 @@ from pathlib import Path
 from common import CACHE, TOP, all_files, locked, output_of, project_of, run, write_examples
 
 JVM_OPTIONS = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
-OWN_PROJECTS = {"rqlitepp-jdbc": Path("clients/java"), "rqlitepp-hibernate": Path("clients/java/hibernate")}
+OWN_PROJECTS = {
+    "rqlitepp-jdbc": Path("clients/java"),
+    "rqlitepp-hibernate": Path("clients/java/hibernate"),
+    "rqlitepp-spring-boot-starter": Path("clients/java/spring"),
+}
 OWN_DEPENDENCY = re.compile(
     r"<dependency>\s*<groupId>rqlitepp</groupId>\s*<artifactId>(.*?)</artifactId>.*?</dependency>", re.S
 )
@@ -56,7 +60,7 @@ def check(files: list[str]) -> list[str]:
             path, own = libraries(pom.read_text()), OWN_DEPENDENCY.findall(pom.read_text())
         else:
             uses_hibernate = any("import org.hibernate." in (TOP / name).read_text() for name in sources)
-            path, own = [GSON], list(OWN_PROJECTS) if uses_hibernate else ["rqlitepp-jdbc"]
+            path, own = [GSON], ["rqlitepp-jdbc", *["rqlitepp-hibernate"] * uses_hibernate]
         classes = Path(tempfile.mkdtemp(dir=work))
         path = [str(classes), *path, *(entry for artifact in own for entry in compiled(OWN_PROJECTS[artifact]))]
         write_examples(directory, classes)

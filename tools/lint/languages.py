@@ -15,7 +15,7 @@ SUFFIXES = {
     "typescript": ".ts .mts .cts",
     "javascript": ".js .mjs .cjs",
     # The remaining kinds have no linter.
-    "build": ".cmake .patch .lock .mod .sum .MF .Driver .AdditionalMappingContributor .Integrator .typed",
+    "build": ".cmake .patch .lock .mod .sum .MF .Driver .AdditionalMappingContributor .Integrator .factories .typed",
     "settings": ".conf .default .ini .service .supp .toml .xml .yaml .yml",
     "data": ".csv .json .jsonl .md .pem .prisma .sql .svg .txt",
 }

@@ -92,7 +92,19 @@ public class Dialect {
             assert !isLocked() : "a plain query has taken the lock";
             jooq.selectFrom("Item").limit(1).forUpdate().fetch();
             assert isLocked() : "jOOQ";
+            assert jooq.selectFrom("Item").forShare().getSQL().endsWith("for share");
         }
+        checkEdition2(url + "&edition=2");
+    }
+
+    static void checkEdition2(String url) throws SQLException {
+        other.createStatement().execute("PRAGMA edition=2");
+        try (SessionFactory factory = open(url, OURS, "create")) {
+            checkIds(factory);
+        }
+        other.createStatement().execute("ALTER TABLE Book DROP COLUMN title");
+        open(url, OURS, "update").close();
+        open(url, OURS, "validate").close();
     }
 
     static SessionFactory open(String url, String dialect, String schemaAction) {
