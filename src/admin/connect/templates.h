@@ -79,7 +79,11 @@ class Rqlite extends SQLite {
     return Object.assign(query, { response: result.rows, context });
   }
 }
-export default { client: Rqlite, connection: { filename: "" }, useNullAsDefault: true, pool: { min: 0, max: 20 } };
+const files = { loadExtensions: [".js", ".cjs", ".mjs", ".ts"] }; // Knex would skip the .mjs files that it creates
+export default {
+  client: Rqlite, connection: { filename: "" }, useNullAsDefault: true,
+  pool: { min: 0, max: 20 }, migrations: files, seeds: files,
+};
 )",
     R"(// db.ts. Install the driver: npm install ./rqlitepp.tgz
 import { createClient } from "rqlitepp";
