@@ -23,7 +23,7 @@ CREATE TABLE jobs(id INTEGER PRIMARY KEY, state CHECK(state IN ("new", "done")),
 CREATE INDEX open_jobs ON jobs(id) WHERE state = "new";
 CREATE VIEW fresh AS SELECT id FROM jobs WHERE state = "new";
 CREATE VIEW freshest AS SELECT max(id) FROM fresh;
-CREATE TABLE log("entry");
+CREATE TABLE log("entry" CHECK("entry" <> "nothing"));
 CREATE TRIGGER logged AFTER DELETE ON jobs BEGIN INSERT INTO log VALUES("deleted"); END;
 INSERT INTO jobs(state) VALUES('new'), ('done');
 """
@@ -148,7 +148,7 @@ def test_stored_quoted_strings_are_reported_and_stop_no_maintenance():
         assert sorted(row[:2] for row in found) == [
             ["foreign_key", "odd"],
             ["foreign_key", "orphan"],
-            *(["quoted_string", name] for name in ("fresh", "jobs", "logged", "open_jobs")),
+            *(["quoted_string", name] for name in ("fresh", "jobs", "log", "logged", "open_jobs")),
             ["reusable_ids", "jobs"],
         ], found
         assert "2 rows lack a parent in jobs" in str(found) and 'trigger uses "deleted"' in str(found), found
@@ -334,7 +334,7 @@ def test_it_stays_through_an_undo_a_rewind_and_the_loss_of_the_cluster():
         cluster.shell("-e", ".sync --all")
         early = write(node, QUOTED)
         write(node, "PRAGMA edition=2")
-        cluster.shell("-f", str(undo_file(cluster, write(node, "DROP TABLE jobs"))))
+        cluster.shell("-f", str(undo_file(cluster, write(node, "DROP TABLE jobs; DROP TABLE log"))))
         assert node.rows("SELECT label FROM jobs") == [["new!"], ["done!"]]
         assert "fresh" in cluster.shell("-e", f".rewind {early}")
         assert settings(node) == [2, 1, 1]
