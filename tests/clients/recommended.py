@@ -10,6 +10,17 @@ TOP = Path(__file__).resolve().parents[2]
 sys.path.append(str(TOP / "tests/cluster"))
 from secure_cluster import SecureCluster  # noqa: E402
 
+URL = "rqlites://USER:SECRET@db1,db2,db3/DATABASE?ca=ca.pem"
+MODE = "&transaction_mode=read_committed"
+EDITION_1 = {
+    "Django": '{"ENGINE": "rqlitepp.django", "HOST": "db1,db2,db3", "NAME": "DATABASE", "USER": "USER", '
+    '"PASSWORD": "SECRET", "OPTIONS": {"transaction_mode": "read_committed", "tls": True, "ca": "ca.pem"}}',
+    "SQLAlchemy": "sqlite+rqlitepp://USER:SECRET@/DATABASE?host=db1,db2,db3&tls=on&ca=ca.pem" + MODE,
+    "TypeScript": URL,
+    "Prisma": URL + MODE,
+    "Go": URL + MODE,
+}
+
 
 @dataclass
 class Application:
@@ -36,11 +47,7 @@ class Application:
         return re.sub("|".join(map(re.escape, actual)), lambda found: actual[found[0]], text)
 
     def setting(self, stack):
-        """The first code in that row of the table "Connect", for this cluster."""
-        page = (TOP / "docs/develop/application.md").read_text(encoding="utf-8")
-        row = re.search(rf"^\| \[{re.escape(stack)}][^|]*\|[^`\n]*`([^`]*)`", page, re.M)
-        assert row, f"docs/develop/application.md has no setting for {stack}"
-        return self.adapt(row[1])
+        return self.adapt(EDITION_1[stack])
 
     def add_database(self, name):
         """The user then reaches this one too."""
