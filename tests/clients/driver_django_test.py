@@ -49,7 +49,7 @@ class Users(TestCase):
     def test_login(self):
         self.client.force_login(User.objects.create_superuser("ada"))
         self.assertContains(self.client.get("/admin/auth/user/"), "ada")
-        self.assertEqual(connection.settings_dict["NAME"], "test-main")
+        self.assertEqual(connection.settings_dict["NAME"], "test-shop")
 
     def test_regex_classes_match_as_in_python(self):
         names = ["Müller", "a_1", "٣", "a\u00a0b", "-", "\\w", "]"]
@@ -115,6 +115,7 @@ def a_new_project_migrates_and_tests():
             assert done.returncode == 0, done.stderr[-2000:]
             return done.stdout + done.stderr
 
+        rqlitepp.create_database(f"rqlite://{FOLLOWER}/shop?edition=2")
         python("-m", "django", "startproject", "site1", ".")
         with Path(folder, "site1", "settings.py").open("a") as settings:
             settings.write(driver_example("Django", "develop/python.md").replace("localhost:4001", FOLLOWER))

@@ -106,6 +106,7 @@ def compliance_suite_with_asyncio():
 
 def example_of_the_manual():
     code = driver_example("SQLAlchemy", "develop/python.md").replace("localhost:4001", SINGLE)
+    rqlitepp.create_database(f"rqlite://{SINGLE}/shop?edition=2")
     printed = subprocess.check_output([sys.executable, "-c", code], text=True)
     assert f"# prints {printed}" in code, printed
 

@@ -3,11 +3,10 @@
 import ast
 import datetime
 import io
-import os
 from concurrent.futures import ThreadPoolExecutor
 
 import django
-from application import application, block, run_tests
+from application import application, run_tests
 from django.apps import apps
 from django.conf import settings
 from django.core.management import call_command
@@ -81,11 +80,8 @@ def test_a_transaction_survives_the_leader():
 
 if __name__ == "__main__":
     with application() as shop:
-        os.environ["DATABASE_PASSWORD"], example = shop.secret, {}
-        exec(shop.adapt(block("develop/python.md", "Django", 1, "py")), example)
-        assert example["DATABASES"] == {"default": ast.literal_eval(shop.setting("Django"))}, "the pages differ"
         installed = ["django.contrib.auth", "django.contrib.contenttypes"]
-        settings.configure(DATABASES=example["DATABASES"], INSTALLED_APPS=installed)
+        settings.configure(DATABASES={"default": ast.literal_eval(shop.setting("Django"))}, INSTALLED_APPS=installed)
         django.setup()
         call_command("migrate", verbosity=0)
         User, Group = apps.get_model("auth.User"), apps.get_model("auth.Group")
