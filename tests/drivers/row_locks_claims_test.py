@@ -29,6 +29,13 @@ def test_a_claim_locks_only_its_rows():
                     db.play(script)
 
 
+def test_workers_skip_the_rows_that_a_statement_waits_for():
+    with Database(1) as db, db.case(ROWID):
+        db.play(f"""a: {CLAIM} -> 1 | x: UPDATE job SET worker = 0 WHERE worker IS NULL AND id < 4 -> waits
+            b: {CLAIM} -> 4 | b: {CLAIM} -> none | a: COMMIT | x: resumes | b: COMMIT
+            x: SELECT worker FROM job -> 1 0 0 1""")
+
+
 def test_a_write_that_may_not_change_all_locked_rows_takes_the_exclusive_lock():
     others = [f"WHERE {condition} {NEXT}" for condition in ("slot =", "id >", "id NOT IN", "0 AND id =", "id = EXISTS")]
     others += [

@@ -2,6 +2,7 @@
 """Row locks on a cluster: the cases that seeded schedules do not reach. Database.play() explains the scripts."""
 
 import json
+from pathlib import Path
 
 from interleavings_test import in_background, run_tests
 from row_locking import Database, finished, outcome, rqlitepp, wait_for
@@ -170,6 +171,37 @@ def test_size_alone_causes_no_deadlock():
         db.play(f"a: {ONE} | b: {TWO} | a: {large} -> waits")
         db.waiting["b"] = in_background(outcome, db["b"], large)
         db.play("a: resumes | a: COMMIT | b: resumes | b: COMMIT | x: SELECT sum(length(v)) FROM t -> 16800003")
+
+
+def test_a_batch_of_inserts_catches_up_only_for_a_conflict():
+    with Database(1) as db, db.case(SCHEMA + "; CREATE TABLE line(parent REFERENCES t, n UNIQUE)"):
+        for n in range(50):
+            db.play(f"""a: SAVEPOINT s | a: INSERT INTO line VALUES(1, {n}) | a: RELEASE s
+                x: INSERT INTO line VALUES(2, {-1 - n})""")
+        assert db.counters()["moved"] == 0
+        db.play("""a: INSERT INTO line VALUES(1, -50) -> !UNIQUE
+            x: INSERT INTO t(id) VALUES(9) | a: INSERT INTO line VALUES(9, 50)
+            x: DELETE FROM t WHERE id = 3 | a: INSERT INTO line VALUES(3, 51) -> !FOREIGN KEY
+            x: DELETE FROM line WHERE n = -1 | a: INSERT OR IGNORE INTO line VALUES(1, -1)
+            x: INSERT INTO line VALUES(2, 99)
+            a: INSERT INTO line VALUES(1, (SELECT max(n) + 1 FROM line)) RETURNING n -> 100
+            a: COMMIT | x: SELECT count(*) FROM line -> 103""")
+
+
+def test_the_wal_restarts_while_transactions_are_open():
+    with Database(1) as db, db.case(SCHEMA + "; CREATE TABLE filler(id INTEGER PRIMARY KEY, v)"):
+        db.play(f"a: {ONE} | a: SAVEPOINT s | a: {TWO} | b: SELECT id FROM t WHERE id = 3 FOR UPDATE")
+        for _ in range(33):  # the limit is 256 MiB
+            db.node.execute("REPLACE INTO filler VALUES(1, zeroblob(8 << 20))")
+        wal = Path(db.node.dir, "db.sqlite-wal")
+
+        def has_restarted():
+            db.node.execute("REPLACE INTO filler VALUES(2, randomblob(1))")
+            return wal.stat().st_size < 256 << 20
+
+        wait_for(has_restarted, "the WAL to restart")
+        db.play(f"""a: {VALUES} -> 1 1 0 | a: ROLLBACK TO s | c: {THREE} -> waits | a: COMMIT | b: COMMIT
+            c: resumes | c: COMMIT | x: {VALUES} -> 1 0 1""")
 
 
 def test_an_idle_holder_is_rolled_back_only_for_the_exclusive_lock():

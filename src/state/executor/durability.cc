@@ -165,7 +165,7 @@ Result<raft::MachineSnapshot> SqlExecutor::snapshot() {
                                  .term = position_.term,
                                  .bytes = reader->bytes(),
                                  .data = encode_position(position_) + encode_delivered(journal_.held())};
-  snapshot.id = images_.hold(std::move(reader));
+  snapshot.id = images_.hold(std::move(reader), options_.clock->now());
   return snapshot;
 }
 

@@ -150,6 +150,8 @@ class Executor : public raft::StateMachine {
   virtual void release_caches() = 0;        // between entries: frees cached pages and statements
   virtual Index durable_index() const = 0;  // the log may be cut up to here (less the trailing entries)
   virtual Status status() const = 0;
+  // Since when a snapshot() has kept the WAL from restarting; max: none is held. Any thread.
+  virtual SteadyTime oldest_snapshot() const = 0;
   virtual SteadyTime replayable_unit_at() const = 0;  // when pb::Unit::replayable was last applied; never blocks
   virtual std::uint32_t open_transactions() const = 0;  // the recent maximum of those units
   // The last entry whose waiters have been given their results; it is set before the first of them runs. Any thread.

@@ -20,12 +20,18 @@ std::uint64_t random_start() {
 
 HeldImages::HeldImages(std::function<bool()> lost) : lost_(std::move(lost)), last_(random_start()) {}
 
-std::uint64_t HeldImages::hold(std::unique_ptr<sql::ImageReader> reader) {
+std::uint64_t HeldImages::hold(std::unique_ptr<sql::ImageReader> reader, SteadyTime now) {
   auto image = std::make_shared<Image>();
   image->reader = std::move(reader);
+  image->since = now;
   const std::lock_guard lock(mutex_);
   images_[++last_] = std::move(image);
   return last_;
+}
+
+SteadyTime HeldImages::oldest() const {
+  const std::lock_guard lock(mutex_);
+  return images_.empty() ? SteadyTime::max() : images_.begin()->second->since;
 }
 
 Result<std::string> HeldImages::read(std::uint64_t id, std::uint64_t offset, std::size_t size) {

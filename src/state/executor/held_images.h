@@ -9,6 +9,7 @@
 #include <mutex>
 #include <string>
 
+#include "base/clock.h"
 #include "base/result.h"
 #include "sql/image_reader.h"
 
@@ -19,7 +20,9 @@ class HeldImages {
   // `lost`: whether what is read may be old. Asked behind each read.
   explicit HeldImages(std::function<bool()> lost);
 
-  std::uint64_t hold(std::unique_ptr<sql::ImageReader> reader);  // its id: no other start gives the same
+  // Returns its id: no other start gives the same.
+  std::uint64_t hold(std::unique_ptr<sql::ImageReader> reader, SteadyTime now);
+  SteadyTime oldest() const;  // max: none is held
   // Errc::NotFound: it is not held any more.
   Result<std::string> read(std::uint64_t id, std::uint64_t offset, std::size_t size);
   void release(std::uint64_t id);
@@ -29,9 +32,10 @@ class HeldImages {
   struct Image {
     std::mutex mutex;  // pieces are asked for by several threads
     std::unique_ptr<sql::ImageReader> reader;
+    SteadyTime since;
   };
   const std::function<bool()> lost_;
-  std::mutex mutex_;  // guards the two below
+  mutable std::mutex mutex_;  // guards the two below
   std::map<std::uint64_t, std::shared_ptr<Image>> images_;
   std::uint64_t last_;  // a receiver would go on with another image
 };

@@ -73,6 +73,7 @@ class SqlExecutor final : public Executor {
     return images_.read(id, offset, size);
   }
   void release(std::uint64_t id) override { images_.release(id); }
+  SteadyTime oldest_snapshot() const override { return images_.oldest(); }
   void disown_snapshots() override { images_.disown(); }
   Result<> restore(const raft::MachineSnapshot& snapshot, const std::string& image) override;
   bool look_ahead(const raft::Group& later, Index stuck) override;

@@ -146,6 +146,7 @@ void Store::open_transactions() {
                                 .refuses = [this] { return serves_nothing(); },
                                 .refuses_writes = [this] { return writes_refused(); },
                                 .wal_bytes = [this] { return executor_->status().wal_bytes; },
+                                .oldest_snapshot = [this] { return executor_->oldest_snapshot(); },
                                 .record_bytes = [this] { return executor_->status().record_bytes; },
                                 .disk_room = disk_room,
                                 .checkpoint = checkpoint,

@@ -182,6 +182,21 @@ TEST_F(TransactionsTest, ATooLargeWalEndsThoseThatHoldStates) {
   EXPECT_EQ(ended.error->code, Errc::TransactionTimeout);
 }
 
+TEST_F(TransactionsTest, TheSnapshotOfAConsistencyCheckCountsAsAReaderOfTheWal) {
+  open({.wal_bytes = 1u << 20, .wal_patience = 1h});
+  ASSERT_FALSE(run({"CREATE TABLE t(v)"}).error);
+  std::promise<Store::Pinned> promise;
+  store_->pin_at_scrub([&promise](const Result<Store::Pinned>& pinned) { promise.set_value(pinned.value()); });
+  const Store::Pinned pinned = promise.get_future().get();
+  ASSERT_FALSE(run({"INSERT INTO t VALUES(zeroblob(3000000))"}).error);
+  // It is not yet a long one, so it is waited for. Otherwise, no reader would be known.
+  const transaction::WalLimit& limit = store_->transactions().wal_limit();
+  for (const SteadyTime end = clock_.now() + 30s; limit.admits(transaction::WalLimit::Reader::Other);) {
+    ASSERT_LT(clock_.now(), end);
+    std::this_thread::sleep_for(5ms);
+  }
+}
+
 TEST_F(TransactionsTest, AWriteThatExceedsTheWriteTimeoutEndsItsTransaction) {
   open({.write_timeout = 200ms});
   const std::string endless = "WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c) SELECT max(i) FROM c";

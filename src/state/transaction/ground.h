@@ -41,6 +41,7 @@ struct Surroundings {
   std::function<std::optional<Error>()> refuses;         // why nothing is served here
   std::function<std::optional<Error>()> refuses_writes;  // why nothing may be put into the log
   std::function<std::uint64_t()> wal_bytes;
+  std::function<SteadyTime()> oldest_snapshot;  // of a consistency check or a transfer; max: none
   std::function<std::uint64_t()> record_bytes;  // as in executor::Status
   std::function<std::int64_t()> disk_room;
   std::function<Result<>()> checkpoint;  // called on the apply thread

@@ -10,6 +10,18 @@
 #include "base/assert.h"
 
 namespace rq::transaction {
+namespace {
+
+// What a paused run remembers of the commits of others. Beyond these, it needs a new snapshot.
+constexpr std::size_t kPausedCommitsMax = 1000, kPausedLocksPerCommitMax = 500, kPausedLocksMax = 50'000;
+
+}  // namespace
+
+void LockTable::Party::start(Run next) {
+  run = next;
+  commits.clear();
+  if (!earlier_commits.empty()) earlier_commits = {};
+}
 
 // Holds the mutex, and afterward makes the calls that have become due.
 class LockTable::Guard {
@@ -46,8 +58,11 @@ void LockTable::close(Owner owner, bool committed) {
   if (committed) {
     const auto locks = std::make_shared<LockSet>();
     for (const RowLock& lock : party->held) (*locks)[lock.key] |= lock.modes;
-    for (auto& [id, other] : parties_)
-      if (other.is_running) other.commits.push_back(locks);
+    for (auto& [id, other] : parties_) {
+      const bool is_too_many = other.commits.size() >= kPausedCommitsMax || locks->size() > kPausedLocksPerCommitMax;
+      if (other.run == Party::Run::Paused && is_too_many) other.start(Party::Run::None);
+      if (other.run != Party::Run::None) other.commits.push_back(locks);
+    }
   }
   release_after(*party, 0);
   parties_.erase(owner);
@@ -56,31 +71,47 @@ void LockTable::close(Owner owner, bool committed) {
 
 void LockTable::begin_run(Owner owner) {
   const Guard guard(*this, owner);
-  if (guard.party() == nullptr) return;
-  guard.party()->is_running = true;
-  guard.party()->commits.clear();
+  if (guard.party() != nullptr) guard.party()->start(Party::Run::Running);
+}
+
+bool LockTable::resume_run(Owner owner) {
+  const Guard guard(*this, owner);
+  Party* const party = guard.party();
+  if (party == nullptr || party->run != Party::Run::Paused) return false;
+  for (const std::shared_ptr<const LockSet>& commit : std::exchange(party->commits, {})) {
+    if (party->earlier_commits.size() > kPausedLocksMax) return party->start(Party::Run::None), false;
+    for (const auto& [key, modes] : *commit) party->earlier_commits[key] |= modes;
+  }
+  party->run = Party::Run::Running;
+  return true;
 }
 
 LockTable::Attempt LockTable::try_lock(Owner owner, Locks locks, Order order) {
   const Guard guard(*this, owner);
   Party* const party = guard.party();
   if (party == nullptr) return Attempt::Blocked;
-  RQ_ASSERT(party->is_running);
+  RQ_ASSERT(party->run == Party::Run::Running);
   const LockSet wanted = missing(*party, locks);
   if (!can_grant(*party, wanted, order)) return Attempt::Blocked;
   for (const auto& [key, modes] : wanted) grant(*party, {key, modes});
-  for (const std::shared_ptr<const LockSet>& commit : party->commits)
-    for (const auto& [key, modes] : wanted)
-      if (const auto had = commit->find(key); had != commit->end() && RowLock::conflict(had->second, modes))
-        return Attempt::Stale;
-  return Attempt::Granted;
+  const auto conflicts = [&wanted](const LockSet& committed) { return conflict(committed, wanted); };
+  const bool is_stale = conflicts(party->earlier_commits) ||
+                        std::ranges::any_of(party->commits, conflicts, [](const auto& one) -> auto& { return *one; });
+  return is_stale ? Attempt::Stale : Attempt::Granted;
 }
 
-bool LockTable::is_available(Owner owner, const RowLock& lock) const {
+bool LockTable::is_available(Owner owner, const RowLock& lock, Order order) const {
   const std::lock_guard guard(mutex_);
-  const auto found = holders_.find(lock.key);
-  return found == holders_.end() || std::ranges::none_of(found->second, [&](const Holder& holder) {
-           return holder.party->owner != owner && RowLock::conflict(holder.modes, lock.modes);
+  bool is_own = false;
+  if (const auto found = holders_.find(lock.key); found != holders_.end()) {
+    for (const Holder& holder : found->second) {
+      if (holder.party->owner != owner && RowLock::conflict(holder.modes, lock.modes)) return false;
+      is_own = is_own || holder.party->owner == owner;
+    }
+  }
+  return is_own || order == Order::BeforeWaiters || std::ranges::none_of(queue_, [&lock](const auto& waiter) {
+           const auto wanted = waiter.second->wanted.find(lock.key);
+           return wanted != waiter.second->wanted.end() && RowLock::conflict(wanted->second, lock.modes);
          });
 }
 
@@ -93,7 +124,7 @@ void LockTable::wait(Owner owner, Locks locks, Wait wait) {
   }
   RQ_ASSERT(!party->wait.wake);
   release_after(*party, wait.keeps);
-  party->is_running = false;
+  party->start(Party::Run::None);
   party->wanted = missing(*party, locks);
   party->wait = std::move(wait);
   party->rank = std::min(party->rank, ++last_number_);
@@ -110,7 +141,7 @@ void LockTable::cancel_wait(Owner owner) {
   grant_waiters();
 }
 
-std::size_t LockTable::end_statement(Owner owner, std::size_t keeps, Locks locks) {
+std::size_t LockTable::end_statement(Owner owner, std::size_t keeps, Locks locks, Next next) {
   const Guard guard(*this, owner);
   Party* const party = guard.party();
   if (party == nullptr) return keeps;
@@ -118,8 +149,10 @@ std::size_t LockTable::end_statement(Owner owner, std::size_t keeps, Locks locks
   release_after(*party, keeps);
   for (const RowLock& lock : locks)
     grant(*party, {lock.key, static_cast<RowLock::Modes>(lock.modes & ~RowLock::kProbe)});
-  party->is_running = false;
-  party->commits.clear();
+  if (next == Next::MayResume && party->run == Party::Run::Running)
+    party->run = Party::Run::Paused;
+  else
+    party->start(Party::Run::None);
   party->rank = UINT64_MAX;
   if (releases) grant_waiters();
   return party->held.size();
@@ -160,6 +193,13 @@ LockTable::Stats LockTable::stats() const {
 
 // ---- who waits for whom
 
+bool LockTable::conflict(const LockSet& theirs, const LockSet& wanted) {
+  return std::ranges::any_of(wanted, [&theirs](const auto& lock) {
+    const auto found = theirs.find(lock.first);
+    return found != theirs.end() && RowLock::conflict(found->second, lock.second);
+  });
+}
+
 LockTable::LockSet LockTable::missing(const Party& party, Locks locks) const {
   LockSet wanted;
   for (RowLock lock : locks) {
@@ -186,13 +226,8 @@ LockTable::Parties LockTable::holders_against(const Party& party, const LockSet&
 
 LockTable::Parties LockTable::waiters_against(const Party& party, const LockSet& wanted) const {
   Parties others;
-  for (auto earlier = queue_.begin(); earlier != queue_.end() && earlier->first < party.rank; ++earlier) {
-    const auto conflicts = [&theirs = earlier->second->wanted](const auto& lock) {
-      const auto found = theirs.find(lock.first);
-      return found != theirs.end() && RowLock::conflict(found->second, lock.second);
-    };
-    if (std::ranges::any_of(wanted, conflicts)) others.push_back(earlier->second);
-  }
+  for (auto earlier = queue_.begin(); earlier != queue_.end() && earlier->first < party.rank; ++earlier)
+    if (conflict(earlier->second->wanted, wanted)) others.push_back(earlier->second);
   return others;
 }
 

@@ -42,7 +42,7 @@ class LockTable {
   };
   enum class Order : std::uint8_t { AfterWaiters, BeforeWaiters };
   Attempt try_lock(Owner owner, Locks locks, Order order);
-  [[nodiscard]] bool is_available(Owner owner, const RowLock& lock) const;
+  [[nodiscard]] bool is_available(Owner owner, const RowLock& lock, Order order) const;
 
   struct Wakeup {
     enum class Reason : std::uint8_t { Granted, Deadlock, Canceled } reason = Reason::Granted;
@@ -58,7 +58,12 @@ class LockTable {
   void cancel_wait(Owner owner);
 
   // Keeps the locks up to `keeps`, which it has returned before, and `locks`, which it has granted, except for probes.
-  std::size_t end_statement(Owner owner, std::size_t keeps, Locks locks);
+  // Next::MayResume: it continues to note the commits of others.
+  enum class Next : std::uint8_t { Begins, MayResume };
+  std::size_t end_statement(Owner owner, std::size_t keeps, Locks locks, Next next = Next::Begins);
+  // Instead of begin_run(), for a statement on the snapshot of the previous one: try_lock() then reports the conflicts
+  // since the last begin_run(). False: these are no longer known.
+  [[nodiscard]] bool resume_run(Owner owner);
 
   [[nodiscard]] bool holds(Owner owner, const RowLock& lock) const;
   [[nodiscard]] std::vector<Owner> blockers(Owner owner) const;  // empty unless it waits
@@ -74,11 +79,14 @@ class LockTable {
   struct Party {
     Owner owner = 0;
     std::vector<RowLock> held;  // in order, each with only the modes that it has added
-    bool is_running = false;
+    enum class Run : std::uint8_t { None, Running, Paused } run = Run::None;
     std::vector<std::shared_ptr<const LockSet>> commits;  // the locks of those that have committed while it runs
+    LockSet earlier_commits;                              // the same, before the last resume_run()
     std::uint64_t rank = UINT64_MAX;                      // of its statement in the queue
     LockSet wanted;                                       // while it waits
     Wait wait;
+
+    void start(Run next);  // it forgets the commits
   };
   struct Holder {
     Party* party;
@@ -87,6 +95,7 @@ class LockTable {
   using Parties = std::vector<Party*>;
   class Guard;
 
+  static bool conflict(const LockSet& theirs, const LockSet& wanted);
   [[nodiscard]] LockSet missing(const Party& party, Locks locks) const;
   [[nodiscard]] Parties holders_against(const Party& party, const LockSet& wanted) const;
   [[nodiscard]] Parties waiters_against(const Party& party, const LockSet& wanted) const;

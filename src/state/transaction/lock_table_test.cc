@@ -47,6 +47,35 @@ TEST_F(LockTableTest, LaterStatementsDoNotStarveOneThatWantsSeveralRows) {
   EXPECT_EQ(events_, "bc");
 }
 
+TEST_F(LockTableTest, ARowThatAWaiterWantsIsNotAvailableExceptToItsHolder) {
+  using enum LockTable::Order;
+  ASSERT_TRUE(lock(a_, kRow1));
+  wait(b_, {kRow1, kRow2});
+  EXPECT_FALSE(table_.is_available(c_, kRow2, AfterWaiters));
+  EXPECT_TRUE(table_.is_available(c_, kRow2, BeforeWaiters));
+  EXPECT_TRUE(table_.is_available(a_, kRow1, AfterWaiters));
+}
+
+TEST_F(LockTableTest, AResumedRunKnowsTheCommitsSinceItBeganUpToALimit) {
+  const auto pause = [this] { table_.end_statement(a_, 0, {}, LockTable::Next::MayResume); };
+  const auto commit = [this] {
+    const Owner other = table_.open();
+    ASSERT_TRUE(lock(other, kRow1));
+    table_.close(other, true);
+  };
+  table_.begin_run(a_);
+  pause();
+  commit();
+  for (const RowLock& row : {kRow2, kRow1}) {
+    ASSERT_TRUE(table_.resume_run(a_));
+    EXPECT_EQ(table_.try_lock(a_, {&row, 1}, LockTable::Order::AfterWaiters),
+              row.key == kRow1.key ? Attempt::Stale : Attempt::Granted);
+    pause();
+  }
+  for (int i = 0; i <= 1000; ++i) commit();
+  EXPECT_FALSE(table_.resume_run(a_));
+}
+
 TEST_F(LockTableTest, AHolderPassesThoseThatWaitForIt) {
   ASSERT_TRUE(lock(a_, kShared1));
   wait(b_, {kRow1, kRow2});

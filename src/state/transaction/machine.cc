@@ -4,7 +4,8 @@
 //   3. A read-only transaction neither writes nor locks, and a concurrent one does not have the lock.
 //   4. After it has yielded the lock, only ROLLBACK runs until its earlier statements have been repeated with the lock.
 //   5. A writer without a transcript is not concurrent, because nothing could validate it.
-//   6. With row locks, each statement has its tables locked anew, so that its view has the latest commits to them.
+//   6. With row locks, each statement has its tables locked anew, so that its view has the latest commits to them,
+//      unless it accepts an old view of tables that are locked already.
 #include "transaction/machine.h"
 
 #include <sqlite3.h>
@@ -114,6 +115,12 @@ State Machine::repeat() {
   return enter(State::LockingRows);
 }
 
+void Machine::release_snapshot() {
+  RQ_ASSERT(locks_rows());
+  RQ_ASSERT(state_ == State::Idle);
+  snapshot_ = Snapshot::None;
+}
+
 State Machine::rows_locked() {
   RQ_ASSERT(state_ == State::LockingRows);
   return enter(State::Confirming);
@@ -178,7 +185,11 @@ State Machine::compiled(const sql::TableUse& use, Needs needs) {
   const bool writes = is_writing();
   if (writes && mode_ == Mode::ReadOnly) return reject(SQLITE_READONLY, "attempt to write a readonly database");
   if (!uses_tables || mode_ == Mode::ReadOnly) return enter(State::Executing);
-  if (locks_rows()) return enter(moved_for_ && moved_for_->covers(use) ? State::Executing : State::LockingTables);
+  if (locks_rows()) {
+    if (needs.accepts_old_view) RQ_ASSERT(used_.covers(use));
+    return enter(needs.accepts_old_view || (moved_for_ && moved_for_->covers(use)) ? State::Executing
+                                                                                   : State::LockingTables);
+  }
   if (has_lock())
     return enter(lock_ == Lock::WithTables && used_.covers(use) ? State::Executing : State::LockingTables);
   // More than rows cannot be repeated within a batch, and a returned key would nearly always differ in the repeat.

@@ -59,7 +59,8 @@ class Machine {
   enum class Statement : std::uint8_t { Setting, Rollback, Control, Other };  // Rollback: of the whole transaction
   struct Needs {                                                              // of the client, for one statement
     bool lock = false;                                                        // FOR UPDATE
-    bool rowid = false;                                                       // a final one in the response
+    bool accepts_old_view = false;  // with row locks, whose conflicts show whether that mattered
+    bool rowid = false;             // a final one in the response
   };
   struct Rejection {
     int code = 0;  // SQLite's
@@ -93,8 +94,9 @@ class Machine {
   void yielded(std::chrono::nanoseconds idle_limit);
 
   // Row locks (row_transaction.h). The transaction then shares the write lock.
-  void use_row_locks();  // before the first request
-  State repeat();        // the statement has to run again, in a new view
+  void use_row_locks();     // before the first request
+  State repeat();           // the statement has to run again, in a new view
+  void release_snapshot();  // while it is idle
   State rows_locked();
   State locked_exclusively();  // it continues like one that has the write lock and all tables
   [[nodiscard]] bool locks_rows() const { return rows_ == Rows::Shared; }

@@ -248,6 +248,7 @@ bool OpenTransaction::step() {
   }
   if (turn_ && !machine_.has_lock()) leave_turn();
   if (row_locks_ && !machine_.has_snapshot()) workspace_.release();
+  locks_rows_.store(machine_.locks_rows(), std::memory_order_relaxed);
   if (is_aborted() && machine_.state() < State::Committing) machine_.abort({});
   switch (machine_.state()) {
     case State::Idle:
@@ -358,7 +359,7 @@ bool OpenTransaction::lock() {
   // A replay must not wait for the slots of transactions that are waiting for the replays.
   const bool needs_slot = row_locks_ && !(call_->request.session().replay() && ground_.gate.is_reserved());
   if (needs_slot && !ground_.slots.take(this, user_)) return wait_for_slot();
-  if (workspace_.reader()) return wait([this] { queue_for_lock(); });
+  if (workspace_.reader() || row_locks_) return wait([this] { queue_for_lock(); });
   // It waits for the WAL now rather than with the write lock, which the open transactions may need in order to end.
   return wait([this] {
     ground_.wal_limit.admit(WalLimit::Reader::Transaction, [self = shared_from_this()] { self->queue_for_lock(); });
@@ -478,11 +479,13 @@ bool OpenTransaction::wait_for_slot() {
   });
 }
 
-// The holder of the write lock is never refused or delayed, because others may need it to end.
+// The holder of the write lock is never refused or delayed, because others may need it to end. With row locks it waits
+// only for the checkpoint, when nobody who has a snapshot waits for it.
 bool OpenTransaction::pin() {
   if (!machine_.has_lock() && !ground_.slots.take(this, user_)) return wait_for_slot();
   if (!workspace_.reserve_connections(machine_.mode()) && !machine_.has_lock()) return abort(overloaded(kNoMemory));
-  if (thread_ == Thread::Network && ground_.wal_limit.admits(WalLimit::Reader::Transaction)) {
+  const auto reader = machine_.locks_rows() ? WalLimit::Reader::Other : WalLimit::Reader::Transaction;
+  if (thread_ == Thread::Network && ground_.wal_limit.admits(reader)) {
     if (Result<sql::PinnedRead> pinned = ground_.pool.pin_for(user_)) {
       workspace_.set_reader(std::make_shared<sql::PinnedRead>(*std::move(pinned)));
       reads_ = true;
@@ -490,10 +493,10 @@ bool OpenTransaction::pin() {
     }
   }
   thread_ = Thread::Other;
-  if (machine_.has_lock())
+  if (machine_.has_lock() && !machine_.locks_rows())
     take_connection();
   else
-    ground_.wal_limit.admit(WalLimit::Reader::Transaction, [self = shared_from_this()] { self->take_connection(); });
+    ground_.wal_limit.admit(reader, [self = shared_from_this()] { self->take_connection(); });
   return false;
 }
 
@@ -789,6 +792,7 @@ bool OpenTransaction::finish() {
   set_working(false);
   if (machine_.writes() == 0) workspace_.measure_schema();
   if (!workspace_.reader()) leadership_.begin(shared_from_this(), machine_.mode());  // for its first statement
+  if (!ground_.wal_limit.admits(WalLimit::Reader::Other)) release_snapshot();
   command::Outcome outcome = std::move(outcome_);
   const command::Counters counters = counters_;
   std::unique_lock lock(mutex_);

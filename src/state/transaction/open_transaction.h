@@ -57,6 +57,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   // when its lifetime ends.
   SteadyTime check(SteadyTime now);
   void end_for_wal_limit(SteadyTime now);           // if it has kept a snapshot for long
+  void release_snapshot_if_idle();                  // does nothing without row locks
   void end_if_disconnected_at(std::uint32_t step);  // if its driver has not sent that step
   TransactionFacts facts() const;
 
@@ -66,6 +67,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool rolled_back_by_client() const { return rolled_back_by_client_; }
   SteadyTime opened() const { return opened_; }
   bool reads() const { return reads_.load(std::memory_order_relaxed); }  // it has a snapshot
+  bool keeps_snapshot() const { return reads() && !locks_rows_; }        // until it ends
   bool came_through(RaftId node) const { return via_.load() == node || relay_.load() == node; }  // its last request
   bool has_turn() const;
 
@@ -118,6 +120,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool wait_for_slot();
   bool has_room_for(const pb::Statement& text);
   void take_connection();
+  void release_snapshot();
   bool waits_again(const Error& why) const;
   bool misses_abandoned_write();
   bool fetch_rows();
@@ -187,7 +190,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   // For other threads.
   std::atomic<Life> life_{Life::Open};
   std::atomic<SteadyTime> until_{SteadyTime::max()}, row_wait_until_{SteadyTime::max()};
-  std::atomic<bool> reads_{false}, outlasts_wal_limit_{false}, rolled_back_by_client_{false};
+  std::atomic<bool> reads_{false}, locks_rows_{false}, outlasts_wal_limit_{false}, rolled_back_by_client_{false};
   std::atomic<RaftId> via_, relay_;
 };
 

@@ -39,6 +39,19 @@ bool OpenTransaction::restore_view() {
   return true;
 }
 
+// Between two requests. The next statement applies the transaction's changes to a new view.
+void OpenTransaction::release_snapshot() {
+  if (!machine_.locks_rows() || !machine_.has_snapshot()) return;
+  machine_.release_snapshot();
+  workspace_.release();
+}
+
+// The mutex keeps the next request away.
+void OpenTransaction::release_snapshot_if_idle() {
+  const std::lock_guard lock(mutex_);
+  if (!call_ && life_ == Life::Open && locks_rows_) release_snapshot();
+}
+
 executor::PrivateView::Context OpenTransaction::begin_run() {
   if (machine_.locks_rows()) row_locks_->begin_run(*workspace_.view());
   return new_context();

@@ -101,6 +101,10 @@ class Client {
     step_ = has_failed_ ? Step{Role::Rollback, "ROLLBACK"} : program_.at(choices_.size());
     if (step_.role == Role::UsesValue) step_.parameters[0] += value_;
     step_.add_to(request_.emplace(executor::test::mixed({})));
+    if (machine_.locks_rows() && view_ && leader_.dice.one_in(10)) {  // as for a checkpoint
+      count("snapshot released", rows_->bytes() != 0);
+      machine_.release_snapshot();
+    }
     acknowledged_ = leader_.acknowledged;
     set_working(true);
     wake(machine_.request(view_ ? view_->texts() : 0));
@@ -166,9 +170,11 @@ class Client {
     if (machine_.locks_rows() &&
         !rows_->end_run(*turn_, *view_, is_abandoned ? std::nullopt : std::optional(ran.went))) {
       count("commit during a repeated run", !is_abandoned && applied_at_run_ != leader_.applied());
+      count("insert repeated in a new view", !is_abandoned && rows_->has_old_view());
       count("repeated COMMIT", !is_abandoned && step_.role == Role::Commit);
       return wake();
     }
+    count("insert in an old view", machine_.locks_rows() && rows_->has_old_view() && mark_.applied != applied_at_run_);
     count("deferred violation", machine_.locks_rows() && step_.role == Role::Commit && ran.went == View::Went::Failed);
     count("rollback to a savepoint", machine_.locks_rows() && step_.role == Role::RollbackTo);
     count("migration", machine_.is_changing_schema() && ran.went == View::Went::Well);
@@ -334,7 +340,7 @@ TEST(RowLockModel, KeepsInvariantsInRandomSchedules) {
   if (kSchedules != 1) run_seeds(0, kPerDatabase, counts);  // so that reaching every path does not depend on chance
   log::set_level(log::Level::Info);
   if (HasFailure() || kSchedules == 1) return;
-  EXPECT_EQ(counts.size(), 22U);
+  EXPECT_EQ(counts.size(), 25U);
   for (const auto& [path, count] : counts) EXPECT_GT(count, 0U) << path;
   std::cout << ::testing::PrintToString(counts) << '\n';
 }

@@ -52,9 +52,14 @@ RowTransaction::Kind RowTransaction::kind_of(const pb::Statement& statement) {
   if (statement.has_locking() && facts.verb == sql::Verb::Update) return Kind::ClaimingUpdate;
   if (statement.has_locking() && facts.verb == sql::Verb::Delete) return Kind::ClaimingDelete;
   if (facts.verb == sql::Verb::Select || facts.verb == sql::Verb::Update) return Kind::Other;
-  for (sql::TokenCursor tokens(facts.text); !tokens.at_end(); tokens.advance())
+  if (facts.verb == sql::Verb::Savepoint || facts.verb == sql::Verb::Release) return Kind::Savepoint;
+  bool is_plain = facts.verb == sql::Verb::Insert;
+  for (sql::TokenCursor tokens(facts.text); !tokens.at_end(); tokens.advance()) {
     if (tokens.take("do") && tokens.take("update")) return Kind::Upsert;
-  return Kind::Other;
+    for (const std::string_view word : {"select", "in", "replace"})  // IN can name a table
+      is_plain = is_plain && !sql::same_name(tokens.token(), word);
+  }
+  return is_plain ? Kind::PlainInsert : Kind::Other;
 }
 
 void RowTransaction::begin_statement(const pb::Request& statement, Choices replayed) {
@@ -143,19 +148,27 @@ void RowTransaction::compiled(sql::TableUse use) {
   if (!is_supported || kind_ == Kind::Unsupported) return void(repeat(Need::Exclusive));
   if (restored_bytes_ > limits_.restored && !machine_.is_control()) return void(repeat(Need::ExclusiveIfPossible));
   if (kind_ == Kind::Commit && !log_.deferred_checks().empty()) use.used = machine_.used().used;
-  if (machine_.compiled(use, {}) == State::LockingTables) shared_.table().begin_run(owner_);
+  // Otherwise, each row of a batch would apply all earlier ones again whenever somebody else commits.
+  const bool is_blind = kind_ == Kind::PlainInsert || (kind_ == Kind::Savepoint && inserted_into_);
+  has_old_view_ = is_blind && inserted_into_ && inserted_into_->covers(use) && shared_.table().resume_run(owner_);
+  if (is_blind && inserted_into_) use.add(*inserted_into_);
+  inserted_into_ = is_blind ? std::optional(use) : std::nullopt;
+  if (machine_.compiled(use, {.accepts_old_view = has_old_view_}) == State::LockingTables)
+    shared_.table().begin_run(owner_);
 }
 
 void RowTransaction::begin_run(View& view) {
   steps_before_ = view.steps().size();
   recording_ = {};
   if (!machine_.is_writing() && !text().has_locking()) return;
+  // Otherwise workers could starve a statement that wants many jobs. A replay has had its rows before any waiter.
+  const auto order = choices_ ? LockTable::Order::BeforeWaiters : LockTable::Order::AfterWaiters;
   executor::RowRecorder::Options options{
       .locking = text().has_locking() ? &text().locking() : nullptr,
       .claim = claim(),
       .is_upsert = kind_ == Kind::Upsert,
       .earlier = choices_,
-      .is_available = [this](const RowLock& lock) { return shared_.table().is_available(owner_, lock); },
+      .is_available = [this, order](const RowLock& lock) { return shared_.table().is_available(owner_, lock, order); },
       .bytes_max = limits_.preferred - std::min(limits_.preferred, log_.bytes())};
   recorder_.emplace(view.writer(), *schema_, shared_.rowids(), std::move(options), recording_);
 }
@@ -167,7 +180,7 @@ bool RowTransaction::end_run(Gate::Turn& turn, View& view, std::optional<View::W
     const bool could_continue = recording_.status == Recording::Status::TooLarge && limits_.preferred < limits_.most;
     return repeat(could_continue ? Need::ExclusiveIfPossible : Need::Exclusive);
   }
-  if (!went) return repeat(Need::Rows);
+  if (!went || (has_old_view_ && went != View::Went::Well)) return repeat(Need::Rows);
   if (machine_.is_setting()) return log_.add_setting(statement_), true;
   wanted_ = {kSharedDatabase};
   wanted_.insert(wanted_.end(), recording_.locks.begin(), recording_.locks.end());
@@ -198,7 +211,7 @@ void RowTransaction::wait_only_for_other_locks() {
   std::unordered_set<std::uint64_t> chosen;
   for (const executor::RowChoice& row : recording_.choices) chosen.insert(static_cast<std::uint64_t>(row.value));
   const auto is_taken = [this](std::uint64_t key) {
-    return !shared_.table().is_available(owner_, {key, RowLock::kUpdate});
+    return !shared_.table().is_available(owner_, {key, RowLock::kUpdate}, LockTable::Order::BeforeWaiters);
   };
   if (std::ranges::any_of(chosen, is_taken)) wanted_ = {kSharedDatabase};
   std::erase_if(wanted_, [&chosen](const RowLock& lock) { return chosen.contains(lock.key); });
@@ -228,7 +241,8 @@ void RowTransaction::accept(Gate::Turn& turn, View& view, View::Went went) {
     held_ = std::min(held_, savepoints_.at(savepoints - 1));
     log_.roll_back_to(savepoints - 1);
   }
-  held_ = shared_.table().end_statement(owner_, held_, std::span(wanted_).first(lasts ? wanted_.size() : 1));
+  held_ = shared_.table().end_statement(owner_, held_, std::span(wanted_).first(lasts ? wanted_.size() : 1),
+                                        inserted_into_ ? LockTable::Next::MayResume : LockTable::Next::Begins);
   savepoints_.resize(savepoints, held_);
   choices_ = skips_locked() || !recording_.choices.empty() ? Choices(recording_.choices) : std::nullopt;
   log_.add(view, text(), lasts ? std::exchange(recording_, {}) : Recording());

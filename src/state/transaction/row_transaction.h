@@ -56,6 +56,7 @@ class RowTransaction {
 
   [[nodiscard]] const pb::Request& statement() const { return statement_; }
   [[nodiscard]] const Choices& choices() const { return choices_; }  // of the statement that has just counted
+  [[nodiscard]] bool has_old_view() const { return has_old_view_; }  // the same
   [[nodiscard]] std::size_t bytes() const { return log_.bytes(); }
   struct Total {
     std::size_t texts = 0, bytes = 0;
@@ -65,7 +66,17 @@ class RowTransaction {
 
  private:
   enum class Need : std::uint8_t { Rows, ExclusiveIfPossible, Exclusive };
-  enum class Kind : std::uint8_t { Other, Upsert, ClaimingUpdate, ClaimingDelete, RollbackTo, Commit, Unsupported };
+  enum class Kind : std::uint8_t {
+    Other,
+    PlainInsert,  // without a query, so it depends only on the rows and keys that it locks
+    Savepoint,    // or its release
+    Upsert,
+    ClaimingUpdate,
+    ClaimingDelete,
+    RollbackTo,
+    Commit,
+    Unsupported,
+  };
 
   static Kind kind_of(const pb::Statement& statement);
   [[nodiscard]] const pb::Statement& text() const { return statement_.statements(0); }
@@ -90,11 +101,14 @@ class RowTransaction {
   std::size_t restored_bytes_ = 0;
   std::size_t held_ = 0;                 // LockTable::end_statement(); the first lock is kSharedDatabase
   std::vector<std::size_t> savepoints_;  // held_ at each
+  // The tables of the last plain inserts. The LockTable knows every change of them that their view lacks.
+  std::optional<sql::TableUse> inserted_into_;
 
   // Of the statement in progress.
   pb::Request statement_;
   Kind kind_ = Kind::Other;
   Need need_ = Need::Rows;
+  bool has_old_view_ = false;
   std::vector<RowLock> wanted_;
   Choices choices_;
   std::size_t steps_before_ = 0;

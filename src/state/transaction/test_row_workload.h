@@ -58,6 +58,12 @@ inline constexpr std::array kForeignKeyWrites = {"INSERT INTO child(a) VALUES(?)
                                                  "REPLACE INTO parent VALUES(?, ?)",
                                                  "UPDATE parent SET id = 2 + ? WHERE id = ?",
                                                  "DELETE FROM parent WHERE id = ?"};
+// A batch of these keeps its view.
+inline constexpr std::array kUniqueInserts = {"INSERT INTO tag(name) VALUES('a' || ?)",
+                                              "INSERT OR IGNORE INTO tag(id, name) VALUES(1 + ?, 'A' || ?)",
+                                              "INSERT INTO pair VALUES(?, 1)"};
+inline constexpr std::array kForeignKeyInserts = {"INSERT INTO child(a) VALUES(?)", "INSERT INTO child(b) VALUES(?)",
+                                                  "INSERT INTO parent VALUES(2 + ?, ?)"};
 
 struct Dice {
   int below(std::size_t bound) { return static_cast<int>(engine() % bound); }
@@ -147,6 +153,10 @@ class Workload {
     if (subject == Subject::UniqueKeys) step.sql = dice_.pick(kUniqueWrites);
     if (subject == Subject::ForeignKeys) step.sql = dice_.pick(kForeignKeyWrites);
     if (migrates_ && dice_.one_in(3)) step.sql = dice_.pick(kMigrations);
+    add_with_keys(program, step);
+  }
+
+  void add_with_keys(Program& program, Step step) {
     for (const char letter : step.sql)
       if (letter == '?') step.parameters.push_back(key());
     program.push_back(step);
@@ -157,6 +167,10 @@ class Workload {
     if (dice_.one_in(30)) {  // an aggregate needs the exclusive lock
       program.push_back({Role::Reads, "SELECT count(*) FROM payment", {}, lock(Locking::UPDATE)});
       program.push_back({Role::ReadsAgain, "SELECT count(*) FROM payment"});
+    } else if (subject > Subject::Jobs && dice_.one_in(3)) {
+      const auto& inserts = subject == Subject::UniqueKeys ? kUniqueInserts : kForeignKeyInserts;
+      for (int count = 2 + dice_.below(3); count > 0; --count)
+        add_with_keys(program, {Role::Optional, dice_.pick(inserts)});
     } else if (subject > Subject::Jobs) {
       add_write(program, subject);
     } else if (subject == Subject::Jobs) {

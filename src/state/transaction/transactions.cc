@@ -249,6 +249,10 @@ void Transactions::remember(const std::string& key, Ended ended) {
 }
 
 void Transactions::with_trial_view(const std::function<void(const TrialWrite::Snapshot*)>& use) {
+  wal_limit_.admit(WalLimit::Reader::Other, [this, use] { open_trial_view(use); });
+}
+
+void Transactions::open_trial_view(const std::function<void(const TrialWrite::Snapshot*)>& use) {
   const Result<> queued = around_.pool.submit_to_keep([this, use](Result<std::shared_ptr<sql::PinnedRead>> reader) {
     if (!reader) return use(nullptr);
     Workspace workspace(ground_, {});
@@ -395,11 +399,14 @@ SteadyTime Transactions::look() {
   for (const auto& transaction : open) next = std::min(next, transaction->check(now));
   around_.gate.tick();  // after them, so that no waiter is refused because of a holder that has expired
   next = std::min(next, around_.gate.next_deadline());
-  const bool any_reads = std::ranges::any_of(open, &OpenTransaction::reads);
+  const bool any_reads = std::ranges::any_of(open, &OpenTransaction::keeps_snapshot);
+  const SteadyTime oldest = std::min(around_.pool.stats().oldest_use, around_.oldest_snapshot());
   const WalLimit::Verdict wal = wal_limit_.look({.now = now,
                                                  .wal_bytes = around_.wal_bytes(),
                                                  .transactions_read = any_reads,
-                                                 .oldest_read = around_.pool.stats().oldest_use});
+                                                 .oldest_read = oldest});
+  if (wal.release_snapshots)
+    for (const auto& transaction : open) transaction->release_snapshot_if_idle();
   if (wal.roll_back_long_transactions)
     for (const auto& transaction : open) transaction->end_for_wal_limit(now);
   next = std::min(next, now + wal.look_again);  // within a quarter of a second

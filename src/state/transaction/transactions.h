@@ -89,6 +89,7 @@ class Transactions {
   void do_soon(std::function<void()> work);
   Pause pass();
   SteadyTime look();  // does what is due; the value: when it has to look again
+  void open_trial_view(const std::function<void(const TrialWrite::Snapshot*)>& use);
   void end_drains(SteadyTime now);
   void remember(const std::string& key, Ended ended);  // with the mutex held
 

@@ -83,10 +83,14 @@ WalLimit::Verdict WalLimit::look(const Facts& facts) {
       too_large_since_ = SteadyTime::max();
     }
   }
+  // The long reader may be such a transaction. If it is not, they must not have to catch up for every statement.
+  const bool is_blocked = stage == Stage::Nobody && too_large_since_ <= facts.now && facts.now >= next_release_;
+  if (is_blocked) next_release_ = facts.now + patience_ / 5;
   const auto idle_gap = facts.wal_bytes > bytes_ / 4 && oldest != SteadyTime::max() ? kWhileLarge : kWhileSmall;
   const std::chrono::milliseconds time_to_fill(bytes_ / kFastestBytesPerMillisecond);
   return {.look_again = stage == Stage::Nobody ? std::clamp(time_to_fill, kWhileHolding, idle_gap) : kWhileHolding,
-          .roll_back_long_transactions = too_large_since_ <= facts.now - patience_};
+          .roll_back_long_transactions = too_large_since_ <= facts.now - patience_,
+          .release_snapshots = is_blocked || stage == Stage::All};
 }
 
 void WalLimit::enter(Stage stage) {

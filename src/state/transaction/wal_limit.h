@@ -3,6 +3,7 @@
 // SQLite restarts the WAL only at a moment when no reader uses it. Beyond the limit this class makes such a moment: new
 // transactions wait until the open ones have ended, then other new readers wait too, then the apply thread checkpoints
 // and all are admitted. Nobody waits for a reader that has already run for `patience`, and writers are never held.
+// A transaction with row locks can give up its snapshot between requests, so it counts as one of the other readers.
 //
 // Threads: look() from one thread; the rest from any. Work that had to wait runs in look() or stop().
 #pragma once
@@ -36,12 +37,13 @@ class WalLimit {
   struct Facts {
     SteadyTime now;
     std::uint64_t wal_bytes = 0;
-    bool transactions_read = false;              // some transaction holds a snapshot
-    SteadyTime oldest_read = SteadyTime::max();  // in the pool, transactions included; max: none
+    bool transactions_read = false;              // some transaction without row locks holds a snapshot
+    SteadyTime oldest_read = SteadyTime::max();  // transactions included; max: none
   };
   struct Verdict {
     std::chrono::nanoseconds look_again;
     bool roll_back_long_transactions = false;  // those that have been open for `patience` and hold a snapshot
+    bool release_snapshots = false;            // of the idle transactions with row locks
   };
   Verdict look(const Facts& facts);
   void stop();  // admits everybody, permanently
@@ -58,7 +60,7 @@ class WalLimit {
 
   // Of the thread that calls look().
   std::uint64_t seen_bytes_ = 0, retry_bytes_ = 0;
-  SteadyTime too_large_since_ = SteadyTime::max(), give_up_at_;
+  SteadyTime too_large_since_ = SteadyTime::max(), give_up_at_, next_release_;
   std::shared_ptr<std::atomic<bool>> checkpointed_;
 
   std::mutex mutex_;  // guards the rest; stage_ changes only with it held

@@ -13,7 +13,9 @@ class WalLimitTest : public ::testing::Test {
   // Lets time pass, and returns who waits then.
   std::string after(std::chrono::milliseconds time) {
     facts_.now += time;
-    roll_back_ = limit_.look(facts_).roll_back_long_transactions;
+    const WalLimit::Verdict verdict = limit_.look(facts_);
+    roll_back_ = verdict.roll_back_long_transactions;
+    releases_ += verdict.release_snapshots ? 1 : 0;
     return !limit_.admits(Reader::Other) ? "all" : !limit_.admits(Reader::Transaction) ? "transactions" : "nobody";
   }
   void reads(Reader reader) {
@@ -35,6 +37,7 @@ class WalLimitTest : public ::testing::Test {
 
   WalLimit::Facts facts_{.now = SteadyTime(1h), .wal_bytes = 801};
   bool roll_back_ = false;
+  int releases_ = 0;
   std::function<void()> finish_checkpoint_;
   WalLimit limit_{800, 5s, [this](std::function<void()> done) { finish_checkpoint_ = std::move(done); }};
 };
@@ -67,6 +70,19 @@ TEST_F(WalLimitTest, NobodyWaitsForALongReader) {
   EXPECT_EQ(after(4s), "transactions");
   EXPECT_EQ(after(1ms), "all");
   EXPECT_EQ(after(1s), "nobody");
+}
+
+TEST_F(WalLimitTest, RowTransactionsReleaseTheirSnapshotsForACheckpointButRarelyInVain) {
+  reads(Reader::Other);
+  EXPECT_EQ(after(5s), "nobody");
+  for (int i = 0; i < 10; ++i) EXPECT_EQ(after(100ms), "nobody");
+  EXPECT_EQ(releases_, 2);
+  reads(Reader::Other);
+  EXPECT_EQ(after(1ms), "transactions");
+  EXPECT_EQ(releases_, 2);
+  EXPECT_EQ(after(1ms), "all");
+  EXPECT_EQ(after(1ms), "all");
+  EXPECT_EQ(releases_, 4);
 }
 
 TEST_F(WalLimitTest, ABackupIsWaitedFor) {
