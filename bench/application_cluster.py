@@ -1,4 +1,4 @@
-"""A cluster as docs/operate/setup.md creates it, and the connection settings of docs/develop/application.md."""
+"""A cluster as docs/operate/setup.md creates it, with the database and the settings of `.app add`."""
 
 import ast
 import json
@@ -10,25 +10,17 @@ from typing import Any
 from urllib.parse import parse_qsl, urlencode
 
 from security import Login
-from servers import TOP, Cluster, Node, free_port, wait_for
+from servers import Cluster, Node, free_port, wait_for
 
-PAGE = Path(TOP, "docs/develop/application.md")
 NAME = "shop"  # of the application's database and of its user
 
 
-def request(node: Node, method: str, path: str, **body: Any) -> Any:
-    status, response = node.ask(method, path, json.dumps(body) if body else None)
-    if status not in (200, 201):
-        raise RuntimeError(f"{method} {path}: {status} {response!r}")
-    return json.loads(response)
-
-
-def printed_setting(stack: str) -> str:
-    """The first code in that row of the table "Connect"."""
-    row = re.search(rf"^\| \[{stack}][^|]*\|[^`\n]*`([^`]*)`", PAGE.read_text(encoding="utf-8"), re.M)
-    if not row:
-        raise RuntimeError(f"{PAGE} has no setting for {stack}")
-    return row[1]
+def leader_id(node: Node) -> str:
+    """Of the application's database; empty if it has none."""
+    status, response = node.ask("GET", f"/databases/{NAME}", None)
+    if status != 200:
+        raise RuntimeError(f"GET /databases/{NAME}: {status} {response!r}")
+    return str(json.loads(response)["leader"])
 
 
 class ApplicationCluster(Cluster):
@@ -41,6 +33,7 @@ class ApplicationCluster(Cluster):
     def __init__(self, binary: str, folder: str, *flags: str) -> None:
         os.makedirs(folder)
         self.folder, files = folder, Path(folder, "cluster")
+        self.shell = str(Path(binary).with_name("rqlite"))
         ports = range(first := free_port(consecutive=6), first + 6, 2)  # Raft uses the port after that of HTTP
         self.hosts = ",".join(f"127.0.0.1:{port}" for port in ports)
         subprocess.run([binary, "init", "-hosts", self.hosts, "-o", files], stdout=subprocess.DEVNULL, check=True)
@@ -57,11 +50,10 @@ class ApplicationCluster(Cluster):
             node.launch()
         self._wait_until_ready()
         first = self.nodes[0]
-        request(first, "PUT", f"/databases/{NAME}")
-        request(first, "PUT", f"/access/users/{NAME}", perms=[f"query@{NAME}", f"execute@{NAME}"], database=NAME)
-        secret = request(first, "POST", f"/access/users/{NAME}/tokens")["secret"]
-        wait_for(lambda: bool(request(first, "GET", f"/databases/{NAME}")["leader"]), "for the database's leader")
-        leader: str = request(first, "GET", f"/databases/{NAME}")["leader"]
+        self.printed_settings("go")
+        secret = Path(self.folder, "cluster/passwords", NAME).read_text().strip()
+        wait_for(lambda: bool(leader_id(first)), "for the database's leader")
+        leader = leader_id(first)
         self.leader, self.follower, _ = sorted(self.nodes, key=lambda node: Path(node.folder).name != leader)
         self.login = Login(self.login.certificate, NAME, secret)
         for node in self.nodes:
@@ -73,21 +65,21 @@ class ApplicationCluster(Cluster):
 
     def set_row_locks(self, on: bool) -> None:
         self.leader.sql(f"PRAGMA row_locks={on:d}")
-        if on and self.leader.sql("PRAGMA row_locks", path="/db/query")[0].get("values") != [[1]]:
-            raise RuntimeError("this server has no row locks")
 
-    def setting(self, stack: str) -> str:
-        """The printed setting, with this cluster's values for the placeholders."""
-        values = {"db1,db2,db3": self.hosts, "ca.pem": self.login.certificate, "SECRET": self.login.password}
-        values |= {"USER": NAME, "DATABASE": NAME}
-        placeholder = f'({"|".join(map(re.escape, values))})(?!":)'  # Django's key "USER" stays
-        return re.sub(placeholder, lambda found: values[found[0]], printed_setting(stack))
+    def printed_settings(self, stack: str) -> str:
+        """The first call creates the application. The path of the CA is made absolute."""
+        files = Path(self.folder, "cluster")
+        command = [self.shell, "--profile", str(files / "admin.toml"), "-e", f".app add {NAME} --for {stack}"]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise RuntimeError(done.stderr)
+        return done.stdout.replace("ca.pem", str(files / "ca.pem"))
 
     def go_url(self, **changes: str | None) -> str:
-        """A change of None removes that option."""
-        address, _, query = self.setting("Go").partition("?")
-        options = dict(parse_qsl(query)) | changes
-        return address + "?" + urlencode({name: value for name, value in options.items() if value is not None})
+        """The programs were written for PostgreSQL, so they choose its mode. A change of None removes that option."""
+        address, _, query = re.findall(r'"(rqlites://[^"]*)"', self.printed_settings("go"))[0].partition("?")
+        options = dict(parse_qsl(query)) | {"transaction_mode": "read_committed"} | changes
+        return f"{address}?{urlencode({name: value for name, value in options.items() if value is not None})}"
 
     def django_settings(self) -> dict[str, Any]:
-        return dict(ast.literal_eval(self.setting("Django")))
+        return dict(ast.literal_eval(self.printed_settings("django").partition("DATABASES = ")[2])["default"])

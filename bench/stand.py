@@ -58,6 +58,7 @@ class Stand:
             flags = [] if foreign_keys else ["-fk=false"]
             self._applications[foreign_keys] = ApplicationCluster(self.binary, self.new_folder(), *flags)
             self._applications[foreign_keys].start()
+            self._applications[foreign_keys].leader.sql(f"PRAGMA foreign_keys={foreign_keys:d}")
         return self._applications[foreign_keys]
 
     def postgres(self, tls: bool = False, alone: bool = False) -> Postgres:

@@ -17,9 +17,8 @@ import subprocess
 from collections.abc import Callable
 from statistics import median
 from typing import NamedTuple
-from urllib.parse import parse_qsl, urlencode
+from urllib.parse import urlencode
 
-from application_cluster import printed_setting
 from load import Outcome
 from postgres import Postgres
 from rows import Row
@@ -28,7 +27,7 @@ from stand import Stand
 from tpcb import query
 
 GROUP = "statements"
-LANGUAGES = {"go": "Go", "java": "Go", "python": "Go", "typescript": "TypeScript"}  # whose URL of the manual it uses
+LANGUAGES = ("go", "java", "python", "typescript")
 COSTS = ("latency", "client CPU", "server CPU")
 SYSTEMS = ("rqlite", "postgres")
 ROUND_SECONDS, ROUNDS_PER_SECOND = 0.08, 4
@@ -110,11 +109,11 @@ def servers(stand: Stand, tls: bool) -> tuple[Node, Postgres]:
 
 
 def url_of(node: Node, language: str) -> str:
-    options = dict(parse_qsl(printed_setting(LANGUAGES[language]).partition("?")[2]))
+    options = {} if language == "typescript" else {"transaction_mode": "read_committed"}
     if login := node.security:
         start, options["ca"] = f"rqlites://{login.user}:{login.password}@", login.certificate
     else:
-        start, _ = "rqlite://", options.pop("ca")
+        start = "rqlite://"
     return f"{start}127.0.0.1:{node.http}/?{urlencode(options, safe='/')}".removesuffix("?")
 
 

@@ -105,12 +105,12 @@ def run_clients(
     return outcome, totals
 
 
-def on_cluster(stand: Stand, clients: int, pause_ms: int, row_locks: bool = False) -> Outcome:
+def on_cluster(stand: Stand, clients: int, pause_ms: int, row_locks: bool = True) -> Outcome:
     cluster = stand.application()
     read = functools.partial(query, cluster.leader, level="strong")
     cluster.set_row_locks(row_locks)
     outcome, totals = run_clients(stand, cluster, ["rqlitepp", cluster.go_url()], read, clients, pause_ms)
-    cluster.set_row_locks(False)  # other groups share the cluster
+    cluster.set_row_locks(True)  # other groups share the cluster
     latest = read(TOTALS)
     readers = {node.folder: functools.partial(query, node, level="none") for node in cluster.nodes}
     wait_for(lambda: all(local(TOTALS) == latest for local in readers.values()), "for the followers to catch up")
@@ -135,11 +135,11 @@ def rows_of(clients: int, description: str, pause_ms: int = 0) -> list[Row]:
     name = f"tpcc{'-paused' if pause_ms else ''}@{clients}"
     theirs = functools.partial(on_postgres, clients=clients, pause_ms=pause_ms)
     ours = functools.partial(on_cluster, clients=clients, pause_ms=pause_ms)
-    with_row_locks = functools.partial(ours, row_locks=True)
+    with_one_lock = functools.partial(ours, row_locks=False)
     return [
         Row(f"pgx-{name}", f"PostgreSQL: {description}", GROUP, theirs, baseline=True, disk_gb=2),
         Row(f"go-{name}", description, GROUP, ours, f"pgx-{name}", disk_gb=1),
-        Row(f"go-row-locks-{name}", f"{description}, row locks", GROUP, with_row_locks, f"pgx-{name}", disk_gb=1),
+        Row(f"go-write-lock-{name}", f"{description}, no row locks", GROUP, with_one_lock, f"pgx-{name}", disk_gb=1),
     ]
 
 

@@ -62,12 +62,13 @@ def fail_over(nodes: list[Node], clients: Clients, seconds: float) -> None:
     clients.watch(seconds)
     print(f"{leader_of([node for node in nodes if node is not leader]).name} leads now. Restarting {leader.name}.")
     leader.start()
-    leader.get("/readyz")
+    leader.get("/d/bank/readyz")
     clients.watch(seconds)
 
 
 def demonstrate(nodes: list[Node], seconds: float) -> bool:
-    url = "rqlite://" + ",".join(node.address for node in nodes)
+    url = "rqlite://" + ",".join(node.address for node in nodes) + "/bank?edition=2"
+    rqlitepp.create_database(url)
     print(f"Three nodes are running: {url}")
     with contextlib.closing(rqlitepp.connect(url)) as db:
         bank.create_accounts(db)

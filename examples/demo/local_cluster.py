@@ -38,7 +38,8 @@ class Node:
 
 
 def leader_of(nodes: list[Node]) -> Node:
-    members = json.loads(nodes[0].get("/nodes"))
+    """Of the database `bank`."""
+    members = json.loads(nodes[0].get("/d/bank/nodes"))
     return next(node for node in nodes if members[node.name]["leader"])
 
 
@@ -52,7 +53,7 @@ def free_addresses(count: int) -> list[str]:
 @contextlib.contextmanager
 def three_nodes(rqlited: str) -> Iterator[list[Node]]:
     addresses = free_addresses(6)
-    cluster = [rqlited, "-fk", "-bootstrap-expect", "3", "-join", ",".join(addresses[3:])]
+    cluster = [rqlited, "-bootstrap-expect", "3", "-join", ",".join(addresses[3:])]
     with tempfile.TemporaryDirectory(prefix="rqlite-demo-") as directory, contextlib.ExitStack() as stack:
         nodes = []
         for name, http, raft in zip(("n1", "n2", "n3"), addresses[:3], addresses[3:], strict=True):

@@ -32,7 +32,7 @@ WORKERS, PAUSE_SECONDS, WARMUP_SECONDS = 16, 0.01, 2
 PRODUCTS, CUSTOMERS, TAGS = 100, 1000, 1000
 SLOW_EVERY, SLOW_SECONDS = 100, 2
 OURS, THEIRS = "default", "postgres"
-SYSTEMS = {"Row locks": OURS, "Single lock": OURS, "PostgreSQL": THEIRS}
+SYSTEMS = {"Edition 2": OURS, "Single lock": OURS, "PostgreSQL": THEIRS}
 CONTROL = ("BEGIN", "SAVEPOINT", "RELEASE", "ROLLBACK")
 
 settings.configure(
@@ -47,7 +47,7 @@ django.setup()
 class Mix:
     title: str
     reads: float = 0
-    goals: tuple = (0, 0)  # the ratios to PostgreSQL with row locks and with the single lock
+    goals: tuple = (0, 0)  # the ratios to PostgreSQL in edition 2, and without its row locks
     has_slow_requests: bool = False
     outside_writers: int = 0
 
@@ -221,7 +221,7 @@ def leader_cores(cluster, start, seconds):
 
 def measure(system, all_servers, mix, run, options):
     servers = all_servers[db := SYSTEMS[system]]
-    all_servers[OURS].set_row_locks(system == "Row locks")
+    all_servers[OURS].set_row_locks(system == "Edition 2")
     with connections[db].schema_editor() as editor:
         for model in MODELS:
             editor.create_model(model)
@@ -277,7 +277,7 @@ def main():
     parser.add_argument("--seconds", type=int, default=8, help="of each run (default: 8)")
     parser.add_argument("--runs", type=int, default=3, help="of each mix on each system (default: 3)")
     parser.add_argument("--mixes", nargs="+", choices=MIXES, default=list(MIXES), help="(default: all)")
-    parser.add_argument("--mode", help="our transaction_mode (default: that of docs/develop/application.md)")
+    parser.add_argument("--mode", help="our transaction_mode (default: that of the printed settings)")
     parser.add_argument("--pause-commit", action="store_true", help="also pause before COMMIT")
     parser.add_argument("--check", action="store_true", help="exit with status 1 if a goal is missed")
     parser.add_argument("--dir", default="/var/tmp", help="where the data goes (default: /var/tmp)")
