@@ -1,6 +1,5 @@
 """The application of availability_test.py in Django or SQLAlchemy. usage: availability_app.py Django|SQLAlchemy"""
 
-import ast
 import os
 import sys
 import threading
@@ -9,12 +8,11 @@ from concurrent.futures import ThreadPoolExecutor
 THREADS = 200  # more than -tx-max-open
 
 
-def with_django(setting):
+def with_django():
     import django
-    from django.conf import settings
-    from django.db import models, transaction
+    from django.db import close_old_connections, models, transaction
 
-    settings.configure(DATABASES={"default": ast.literal_eval(setting)})
+    os.environ["DJANGO_SETTINGS_MODULE"] = "settings"
     django.setup()
 
     class Account(models.Model):
@@ -30,20 +28,22 @@ def with_django(setting):
         class Meta:
             app_label, db_table = "bank", "deposit"
 
-    @transaction.atomic
     def deposit(tag, key):
-        assert Account.objects.filter(id=key).exists()
-        account = Account.objects.select_for_update().get(id=key)
-        account.balance += 1
-        account.save()
-        row = Deposit.objects.create(tag=tag, account=account)
+        close_old_connections()  # as at the start of a request
+        with transaction.atomic():
+            assert Account.objects.filter(id=key).exists()
+            account = Account.objects.select_for_update().get(id=key)
+            account.balance += 1
+            account.save()
+            row = Deposit.objects.create(tag=tag, account=account)
         return row.id, row.created_at
 
     return deposit
 
 
-def with_sqlalchemy(url):
+def with_sqlalchemy():
     import sqlalchemy as sa
+    from database import engine
     from sqlalchemy import orm
 
     class Base(orm.DeclarativeBase):
@@ -60,8 +60,6 @@ def with_sqlalchemy(url):
         tag: orm.Mapped[str]
         account_id: orm.Mapped[int]
         created_at: orm.Mapped[str] = orm.mapped_column(server_default=sa.FetchedValue())
-
-    engine = sa.create_engine(url, pool_size=THREADS)
 
     def deposit(tag, key):
         with orm.Session(engine) as session, session.begin():
@@ -91,4 +89,5 @@ def serve(deposit):
 
 
 if __name__ == "__main__":
-    serve({"Django": with_django, "SQLAlchemy": with_sqlalchemy}[sys.argv[1]](os.environ["DATABASE_URL"]))
+    sys.path.insert(0, os.getcwd())
+    serve({"Django": with_django, "SQLAlchemy": with_sqlalchemy}[sys.argv[1]]())

@@ -2,25 +2,28 @@
 
 usage: availability_test.py STACK COMMAND...
 
-The cluster comes from `rqlited init`, and has the default time limits. COMMAND starts the application, which finds the
-setting of STACK's row of docs/develop/application.md in DATABASE_URL. It prints "ready", and then gets one line
-"TAG ACCOUNT" for each request. It serves them concurrently, prints "ok TAG ID CREATED_AT" or "failed TAG MESSAGE" for
-each, and exits at the end of its input. Other output is passed on.
+The cluster comes from `rqlited init`, and has the default time limits. The working directory gets ca.pem, and what
+`.app add shop --for STACK` prints, in the file that its first line names. COMMAND starts the application, which has no
+other settings for the database. It prints "ready", and then gets one line "TAG ACCOUNT" for each request. It serves
+them concurrently, prints "ok TAG ID CREATED_AT" or "failed TAG MESSAGE" for each, and exits at the end of its input.
+Other output is passed on.
 
 A request is one transaction on the tables of SCHEMA. It reads the account's balance, with a lock if the mode needs one,
 and stores that value plus one. It inserts a deposit with the tag, and reads back the deposit's ID and time.
 
-RQ_BURST, RQ_RESTARTS and RQ_CRASHES set the size of each phase. RQ_ROW_LOCKS=1 enables row locks.
+RQ_BURST, RQ_RESTARTS and RQ_CRASHES set the size of each phase.
 """
 
 import collections
 import itertools
 import os
 import queue
+import shutil
 import subprocess
 import sys
 import threading
 import time
+from pathlib import Path
 
 from recommended import application
 
@@ -29,7 +32,7 @@ from harness import SHORT_TIMEOUTS, wait_for
 
 ACCOUNTS, CLIENTS = 10, 8
 BURST, CRASHES = int(os.environ.get("RQ_BURST", "1000")), int(os.environ.get("RQ_CRASHES", "10"))
-RESTARTS, ROW_LOCKS = int(os.environ.get("RQ_RESTARTS", "3")), int(os.environ.get("RQ_ROW_LOCKS", "0"))
+RESTARTS = int(os.environ.get("RQ_RESTARTS", "3"))
 SCHEMA = [
     "CREATE TABLE account(id INTEGER PRIMARY KEY AUTOINCREMENT, balance INTEGER NOT NULL)",
     """CREATE TABLE deposit(
@@ -143,9 +146,9 @@ def run_phases(shop, load):
         "a burst": load.burst,
         f"{RESTARTS} planned restarts": lambda: load.during(lambda proceed: restart_each_node(shop, proceed)),
         f"{CRASHES} killed leaders": lambda: load.during(lambda proceed: crash_leaders(shop, proceed)),
+        # The holders of locks must replay while all other clients reconnect too.
+        "a killed leader in a burst": lambda: load.burst(shop.leader().kill),
     }
-    if ROW_LOCKS:  # the holders of locks must replay while all other clients reconnect too
-        phases["a killed leader in a burst"] = lambda: load.burst(shop.leader().kill)
     for name, phase in phases.items():
         count, earlier, begun = load.count(), load.errors.copy(), time.monotonic()
         phase()
@@ -160,14 +163,13 @@ def run_phases(shop, load):
 
 def main(stack, *command):
     with application(SHORT_TIMEOUTS) as shop:
+        settings = shop.printed(stack)
         results = shop.cluster.any().json("POST", "/d/shop/db/execute", SCHEMA)["results"]
         assert not any("error" in result for result in results), results
-        if ROW_LOCKS:
-            shop.cluster.any().json("POST", "/d/shop/db/execute", ["PRAGMA row_locks=ON"])
-            assert shop.rows("PRAGMA row_locks") == [[1]]
-        environment = {**os.environ, "DATABASE_URL": shop.setting(stack)}
+        Path(settings.split()[1].rstrip(".")).write_text(settings)
+        shutil.copy(shop.cluster.nodes[0].ca, "ca.pem")
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-        with subprocess.Popen(command, env=environment, **pipes) as process:
+        with subprocess.Popen(command, **pipes) as process:
             try:
                 return run_phases(shop, Load(process))
             finally:

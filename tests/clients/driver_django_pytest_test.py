@@ -1,5 +1,6 @@
 """A Django project on a secure cluster: its tests under pytest-django and pytest-xdist, and its kept connections."""
 
+import ast
 import contextlib
 import re
 import subprocess
@@ -33,11 +34,6 @@ def test_rules(commits, worker_id):
 """
 
 
-def set_edition(shop, edition):
-    shop.cluster.any().json("POST", "/d/shop/db/execute", [f"PRAGMA edition={edition}"])
-    assert shop.rows("PRAGMA edition") == [[edition]]
-
-
 def database_of(shop, **options):
     hosts = [node.http_addr for node in shop.cluster.nodes]
     options |= {"tls": True, "ca": shop.cluster.nodes[0].ca}
@@ -60,7 +56,6 @@ def pytest_follows_the_applications_edition():
         return {one["name"] for one in shop.cluster.any().json("GET", "/databases")["databases"]} - {"main", "shop"}
 
     with application() as shop, tempfile.TemporaryDirectory() as folder:
-        set_edition(shop, 2)
         shop.cluster.shell("-D", "shop", "-e", "CREATE TABLE orders(item); INSERT INTO orders VALUES('tea')")
         for arguments, names in (((), "test-shop"), (("-n2",), "test-shop-gw*")):
             grant = f".grant shop databases@{names} all@{names}"
@@ -70,7 +65,7 @@ def pytest_follows_the_applications_edition():
         assert not databases()
         check(2, "-n2", "--reuse-db", edition=2)
         assert databases() == {"test-shop-gw0", "test-shop-gw1"}
-        set_edition(shop, 1)
+        shop.cluster.shell("-D", "shop", "-e", ".edition 1")
         check(1, "-n2", "--reuse-db")
         check(2, "-n2", edition=2)
         assert not databases() and shop.rows("SELECT * FROM orders") == [["tea"]]
@@ -99,8 +94,7 @@ def a_kept_connection_survives_failovers_and_restarts():
         shop.cluster.start()
 
     with application() as shop:
-        set_edition(shop, 2)
-        settings.configure(DATABASES={"default": database_of(shop, edition=2) | {"CONN_MAX_AGE": None}})
+        settings.configure(DATABASES={"default": ast.literal_eval(shop.setting("Django"))})
         django.setup()
         with request() as cursor:
             cursor.execute("CREATE TABLE visits(id INTEGER PRIMARY KEY AUTOINCREMENT, n)")

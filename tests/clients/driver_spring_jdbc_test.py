@@ -30,7 +30,6 @@ def run(flows, option="", properties=""):
     changes = Path("resources/changes.yaml").read_text()
     Path("resources/changelog.yaml").write_text(driver_example("Liquibase", PAGE) + changes)
     with application() as shop:
-        shop.cluster.any().json("POST", "/d/shop/db/execute", ["PRAGMA edition=2"])
         url = shop.adapt(driver_example("Spring Boot", PAGE)).strip() + option
         Path("application.properties").write_text(f"{url}\n{liquibase}\n{PROPERTIES}{properties}")
         java, *rest = java_command("starter.Application")

@@ -39,7 +39,6 @@ class Worker:
 
 def workers_survive_a_killed_leader() -> None:
     with application() as shop, contextlib.ExitStack() as cleanup:
-        shop.cluster.any().json("POST", "/d/shop/db/execute", ["PRAGMA edition=2"])
         properties = shop.adapt(driver_example("Spring Boot", "develop/java.md"))
         Path("application.properties").write_text(properties)
         stop = Path(shop.cluster.base, "stop")

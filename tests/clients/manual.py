@@ -30,6 +30,7 @@ def python_transact(heading: str) -> Callable[..., Any]:
 def write_examples(source: str, folder: str) -> None:
     """Writes the modules that the program in the directory `source` imports into its build directory."""
     export = "module.exports = transact\n"
+    templates = (TOP / "src/admin/connect/templates.h").read_text(encoding="utf-8")
     files = {
         "libsql-js": {
             "retry.js": example("JavaScript and TypeScript") + export,
@@ -37,7 +38,10 @@ def write_examples(source: str, folder: str) -> None:
         },
         "libsql-go": {"retry.go": "package main\n\n" + example("Go")},
         "libsql-rs": {"retry.rs": example("Rust")},
-        "driver-gorm": {"open.go": "package main\n\n" + driver_example("GORM", "develop/go.md")},
+        "driver-gorm": {
+            "open.go": "package main\n\n" + driver_example("GORM", "develop/go.md"),
+            "database.go": re.findall(r'R"\((// database\.go.*?\n)\)",', templates, re.S)[0],  # without a URL
+        },
         "driver-go-workers": {
             "order.go": "package main\n\n" + driver_example("Transactions and errors", "develop/go.md"),
             "pool.go": "package main\n\n" + driver_example("Pools and goroutines", "develop/go.md"),

@@ -1,24 +1,21 @@
-"""An application's cluster and connection settings, as in docs/operate/setup.md and docs/develop/application.md."""
+"""An application's cluster and connection settings, from `rqlited init` and `.app add`."""
 
 import contextlib
 import re
+import subprocess
 import sys
 from dataclasses import dataclass, field
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
 sys.path.append(str(TOP / "tests/cluster"))
-from secure_cluster import SecureCluster  # noqa: E402
+from secure_cluster import SHELL, SecureCluster  # noqa: E402
 
-URL = "rqlites://USER:SECRET@db1,db2,db3/DATABASE?ca=ca.pem"
 MODE = "&transaction_mode=read_committed"
 EDITION_1 = {
     "Django": '{"ENGINE": "rqlitepp.django", "HOST": "db1,db2,db3", "NAME": "DATABASE", "USER": "USER", '
     '"PASSWORD": "SECRET", "OPTIONS": {"transaction_mode": "read_committed", "tls": True, "ca": "ca.pem"}}',
     "SQLAlchemy": "sqlite+rqlitepp://USER:SECRET@/DATABASE?host=db1,db2,db3&tls=on&ca=ca.pem" + MODE,
-    "TypeScript": URL,
-    "Prisma": URL + MODE,
-    "Go": URL + MODE,
 }
 
 
@@ -28,15 +25,15 @@ class Application:
 
     cluster: SecureCluster
     secret: str
+    edition: int
     databases: list[str] = field(default_factory=lambda: ["shop"])
+    settings: dict[str, str] = field(default_factory=dict)  # kept, because a test may break the cluster
 
     def adapt(self, text):
         """Replaces the placeholders in an example of the manual."""
         actual = {
             "db1,db2,db3": ",".join(node.http_addr for node in self.cluster.nodes),
-            "/etc/app/ca.pem": self.cluster.nodes[0].ca,
             "ca=ca.pem": f"ca={self.cluster.nodes[0].ca}",
-            "USER:PASSWORD": f"shop:{self.secret}",
             "USER:SECRET": f"shop:{self.secret}",
             "/DATABASE": "/shop",
             '"DATABASE"': '"shop"',
@@ -46,8 +43,21 @@ class Application:
         }
         return re.sub("|".join(map(re.escape, actual)), lambda found: actual[found[0]], text)
 
+    def printed(self, stack):
+        """The standard output of `.app add`, unchanged."""
+        command = [SHELL, "--profile", self.cluster.directory / "admin.toml", "-e", f".app add shop --for {stack}"]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
     def setting(self, stack):
-        return self.adapt(EDITION_1[stack])
+        """The printed URL, or the text of Django's entry in DATABASES, with the full path of ca.pem."""
+        if self.edition == 1:  # for which nothing is printed
+            return self.adapt(EDITION_1[stack])
+        if stack not in self.settings:
+            pattern = r'(?s)"default": ({.*})\n}' if stack == "Django" else r'"([\w+]+://.*?)"'
+            self.settings[stack] = self.adapt(re.search(pattern, self.printed(stack))[1])
+        return self.settings[stack]
 
     def add_database(self, name):
         """The user then reaches this one too."""
@@ -56,6 +66,7 @@ class Application:
         self.databases.append(name)
         perms = [f"{permission}@{each}" for each in self.databases for permission in ("query", "execute")]
         node.json("PUT", "/access/users/shop", {"perms": perms, "database": "shop"})
+        assert node.json("POST", f"/d/{name}/db/execute", [f"PRAGMA edition={self.edition}"]) == {"results": [{}]}
 
     def rows(self, sql):
         """Without a driver."""
@@ -73,13 +84,15 @@ class Application:
 
 
 @contextlib.contextmanager
-def application(flags=("-tx-turn-timeout=1h",), size=3):
-    """Nodes from `rqlited init`, with TLS, users and foreign keys. The default flags suit a busy machine, which
-    makes clients idle."""
+def application(flags=("-tx-turn-timeout=1h",), size=3, edition=2):
+    """Nodes from `rqlited init`, with TLS, users and foreign keys, and a database from `.app add`. The default flags
+    suit a busy machine, which makes clients idle."""
     with SecureCluster(size, flags, history=False) as cluster:
-        commands = ["-e", ".create shop", "-e", ".user add shop query@shop execute@shop --database shop"]
+        cluster.start().shell("-e", ".app add shop --for python")
+        if edition == 1:
+            cluster.shell("-D", "shop", "-e", ".edition 1")
         try:
-            yield Application(cluster, re.search(r"secret: +(\S+)", cluster.start().shell(*commands))[1])
+            yield Application(cluster, cluster.nodes[0].password("shop"), edition)
         except SystemExit as end:  # of run_tests(); the cluster prints its logs after any exception
             if end.code:
                 raise

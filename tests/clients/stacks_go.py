@@ -53,15 +53,16 @@ class GoWorkers:
 
 
 class Gorm:
-    """It is built without cgo, because GORM's SQLite dialect would compile SQLite."""
+    """It is built without cgo, because GORM's SQLite dialect would compile SQLite, and again for printed settings."""
 
     def __init__(self, *arguments: str) -> None:
         self.arguments = arguments
 
     def install(self, folder: str) -> tuple[list[str], str]:
         versions = create_module("driver-gorm", folder, {"GORM": "gorm.io/gorm"})
-        build(["env", "CGO_ENABLED=0", "go", "build", "-buildvcs=false", "-o", "shop", "."], folder)
-        return ["./shop", *self.arguments], versions
+        command = "CGO_ENABLED=0 go build -buildvcs=false -o shop ."
+        build(["sh", "-c", command], folder)
+        return ["sh", "-c", f'{command} && exec ./shop "$@"', "shop", *self.arguments], versions
 
 
 class GormExample:
@@ -81,5 +82,5 @@ CLIENTS = {
     "rqlitepp-go-workers": GoWorkers(),
     "rqlitepp-gorm": Gorm("dialect"),
     "rqlitepp-gorm-example": GormExample(),
-    "availability-gorm": Availability("Go", Gorm()),
+    "availability-gorm": Availability("GORM", Gorm()),
 }

@@ -48,12 +48,10 @@ class Maven:
 
 
 SPRING = Maven("driver-spring", ["driver_spring_test.py"], "spring-boot|hibernate|flyway|quartz")
-# These precede the manual's settings for Spring Boot and Quartz. With the pool's default timeout of 30 s, the result of
-# the burst would depend on the speed of the machine.
+# With the manual's settings for Quartz, these are the application's own. `.app add` prints those of the database.
 SHOP_PROPERTIES = """\
 spring.main.banner-mode=off
 logging.level.root=warn
-spring.datasource.hikari.connection-timeout=300000
 spring.flyway.locations=classpath:quartz
 spring.flyway.baseline-on-migrate=true
 """
@@ -64,9 +62,8 @@ class SpringShop:
 
     def install(self, folder: str) -> tuple[list[str], str]:
         _, versions = SPRING.install(folder)
-        manual = "".join(driver_example(heading, "develop/java.md") for heading in ("Spring Boot", "Quartz"))
-        properties = SHOP_PROPERTIES + re.sub(r"rqlites://.*", "${DATABASE_URL}", manual)
-        Path(folder, "application.properties").write_text(properties)
+        properties = SHOP_PROPERTIES + driver_example("Quartz", "develop/java.md")
+        Path(folder, "resources/application.properties").write_text(properties)
         (jar,) = (name for name in Path(folder, "path").read_text().split(":") if "/quartz-scheduler/" in name)
         script = zipfile.Path(jar, "org/quartz/impl/jdbcjobstore/tables_postgres.sql").read_text()
         Path(folder, "resources/quartz").mkdir(exist_ok=True)
@@ -80,5 +77,5 @@ CLIENTS = {
     "rqlitepp-spring-jdbc": Maven(
         "driver-spring-jdbc", ["driver_spring_jdbc_test.py"], "spring-batch|liquibase|db-scheduler|shedlock"
     ),
-    "availability-spring": Availability("Go", SpringShop()),
+    "availability-spring": Availability("Spring", SpringShop()),
 }

@@ -1,4 +1,4 @@
-"""The scenarios with the URL of docs/develop/application.md, on a cluster from `rqlited init`.
+"""The scenarios with the URL that `.app add` prints, on a cluster from `rqlited init`.
 
 scenarios_test.py runs them.
 """
@@ -28,7 +28,7 @@ def shared_shop():
 
 
 def connect():
-    """The URLs for Java and Prisma are that for Go, and Python's frameworks have the same options."""
+    """Python and Java get the options of Go."""
     driver = Driver(shared_shop().setting("TypeScript" if os.environ.get("RQ_DRIVER") == "typescript" else "Go"))
     assert not driver.failure, driver.failure
     return driver
@@ -89,7 +89,6 @@ def test_recommended_row_locks_can_be_skipped_and_a_deadlock_is_retryable():
     claim, take = "SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE ", "DELETE FROM t WHERE id = ?"
     with scenario() as (shop, first), ThreadPoolExecutor() as pool, connect() as second:
         first.run("INSERT INTO t(v) VALUES(1), (2)")
-        first.run("PRAGMA row_locks=ON")
         for key, driver in enumerate((first, second), 1):
             driver.run("BEGIN READ COMMITTED")
             assert driver.run(claim + "SKIP LOCKED")["rows"] == [[key]]
@@ -102,7 +101,6 @@ def test_recommended_row_locks_can_be_skipped_and_a_deadlock_is_retryable():
         loser.run("ROLLBACK")
         winner.run("COMMIT")
         assert stored(shop) == [1 if winner is first else 2]
-        first.run("PRAGMA row_locks=OFF")
 
 
 def test_recommended_locked_updates_need_no_retry():

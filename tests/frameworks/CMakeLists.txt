@@ -8,13 +8,20 @@ foreach(language python node go java)
                        FIXTURES_SETUP frameworks_${language})
 endforeach()
 
-file(GLOB scripts CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.py)
-foreach(script ${scripts})
-  string(REGEX REPLACE "_test\\.py$" "" name ${script})
+function(framework_test name script)  # further arguments are variables for its environment
   rq_test(NAME frameworks_${name} COMMAND ${isolated} ${installed}/python/bin/python ${CMAKE_CURRENT_SOURCE_DIR}/${script})
   set_tests_properties(frameworks_${name} PROPERTIES LABELS driver TIMEOUT 900 FIXTURES_REQUIRED frameworks_python
                        ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONPYCACHEPREFIX=${installed}/bytecode")
+  set_property(TEST frameworks_${name} APPEND PROPERTY ENVIRONMENT ${ARGN})
+endfunction()
+
+file(GLOB scripts CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.py)
+foreach(script ${scripts})
+  string(REGEX REPLACE "_test\\.py$" "" name ${script})
+  framework_test(${name} ${script})
 endforeach()
+framework_test(django_edition_1 django_test.py RQ_EDITION=1)
+framework_test(sqlalchemy_edition_1 sqlalchemy_test.py RQ_EDITION=1)
 set_property(TEST frameworks_node APPEND PROPERTY FIXTURES_REQUIRED frameworks_node)
 set_property(TEST frameworks_gorm APPEND PROPERTY FIXTURES_REQUIRED frameworks_go)
 set_property(TEST frameworks_hibernate APPEND PROPERTY FIXTURES_REQUIRED frameworks_java)

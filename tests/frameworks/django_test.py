@@ -1,8 +1,9 @@
-"""Django with the manual's settings for a secure cluster: its own migrations, locks, errors and a failover."""
+"""Django with the printed settings for a secure cluster: its own migrations, locks, errors and a failover."""
 
 import ast
 import datetime
 import io
+import os
 from concurrent.futures import ThreadPoolExecutor
 
 import django
@@ -79,7 +80,7 @@ def test_a_transaction_survives_the_leader():
 
 
 if __name__ == "__main__":
-    with application() as shop:
+    with application(edition=int(os.environ.get("RQ_EDITION", "2"))) as shop:
         installed = ["django.contrib.auth", "django.contrib.contenttypes"]
         settings.configure(DATABASES={"default": ast.literal_eval(shop.setting("Django"))}, INSTALLED_APPS=installed)
         django.setup()

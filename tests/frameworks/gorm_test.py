@@ -18,11 +18,13 @@ def run_go_tests(url):
 
 def test_dialect():
     with application(size=1) as shop:
-        run_go_tests(shop.adapt("rqlites://USER:SECRET@db1,db2,db3/shop?ca=ca.pem&transaction_mode=read_committed"))
+        assert "SKIP" not in run_go_tests(shop.setting("GORM"))
         assert shop.rows("SELECT stock FROM products") == [[4]]
-        shop.add_database("second")
-        shop.cluster.any().json("POST", "/d/second/db/execute", ["PRAGMA edition=2"])
-        assert "SKIP" not in run_go_tests(shop.adapt("rqlites://USER:SECRET@db1,db2,db3/second?ca=ca.pem&edition=2"))
+
+
+def test_dialect_in_edition_1():
+    with application(size=1, edition=1) as shop:
+        run_go_tests(shop.adapt("rqlites://USER:SECRET@db1,db2,db3/shop?ca=ca.pem&transaction_mode=read_committed"))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Runs single migrations of Django and Alembic, without a project, but with the manual's settings."""
+"""Runs single migrations of Django and Alembic, without a project, but with the printed settings."""
 
 import ast
 import contextlib
@@ -82,7 +82,7 @@ def migrate(alias, state, *operations):
 def engine_of(url, default_mode):
     if url.startswith("rqlites:"):
         url = shop().setting("SQLAlchemy").replace("/shop?", f"/{name_of(url)}?")
-    return sa.create_engine(url.replace("&transaction_mode=read_committed", "") if default_mode else url)
+    return sa.create_engine(url.replace("&edition=2", "") if default_mode else url)
 
 
 def revise(url, body, default_mode=False):

@@ -7,11 +7,9 @@ import subprocess
 from application import application, block, run_tests
 from install import INSTALLED
 
-URL = "rqlites://USER:SECRET@db1,db2,db3/DATABASE?ca=ca.pem&edition=2"
-
 
 def run(project, *command):
-    environment = {**os.environ, "DATABASE_URL": shop.adapt(URL)}
+    environment = {**os.environ, "DATABASE_URL": shop.setting(project)}
     options = {"cwd": INSTALLED / project, "env": environment, "stdout": subprocess.PIPE, "text": True}
     return subprocess.run(command, check=True, timeout=300, **options).stdout
 
@@ -38,5 +36,4 @@ def test_drizzle():
 
 if __name__ == "__main__":
     with application() as shop:
-        shop.cluster.any().json("POST", "/d/shop/db/execute", ["PRAGMA edition=2"])
         run_tests("Node.js frameworks", globals())

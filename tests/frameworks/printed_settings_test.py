@@ -1,22 +1,16 @@
 """Runs the Python text that `.app add` prints, unchanged, against a secure cluster."""
 
 import contextlib
-import subprocess
 
 import django
 from application import application, run_tests
 from django.conf import settings
 from django.db import close_old_connections, connection, transaction
 
-# isort: split
-from secure_cluster import SHELL
-
 
 def run_printed(stack):
     """Returns the names that the text defines. It looks for ca.pem in the working directory."""
-    command = [SHELL, "--profile", "admin.toml", "-e", f".app add {stack} --for {stack}"]
-    names = {}
-    exec(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, timeout=120).stdout, names)
+    exec(shop.printed(stack), names := {})
     return names
 
 
@@ -37,7 +31,7 @@ def test_sqlalchemy_keeps_all_its_connections():
     with contextlib.ExitStack() as stack:
         for _ in range(20):
             last = stack.enter_context(engine.connect())
-        last.exec_driver_sql("CREATE TABLE t(a)")
+        last.exec_driver_sql("CREATE TABLE u(a)")
         last.commit()
         assert last.get_isolation_level() == "READ COMMITTED"
     assert engine.pool.checkedin() == 20

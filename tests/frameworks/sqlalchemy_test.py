@@ -1,8 +1,9 @@
-"""SQLAlchemy, its asyncio form and Alembic, with the manual's URL for a secure cluster."""
+"""SQLAlchemy, its asyncio form and Alembic, with the printed URL for a secure cluster."""
 
 import asyncio
 import datetime
 import itertools
+import os
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
@@ -137,7 +138,8 @@ def test_concurrent_inserts_take_the_lock_only_for_keys_that_can_be_read():
         with concurrent.begin() as other:
             insert(other, name)
 
-    concurrent = sa.create_engine(url.replace("read_committed", "concurrent") + "&statement_timeout=60")
+    options = {"transaction_mode": "concurrent", "statement_timeout": "60"}
+    concurrent = sa.create_engine(engine.url.update_query_dict(options))
     with concurrent.begin() as connection:
         for name in "ab":
             insert(connection, name)
@@ -236,7 +238,7 @@ def test_a_transaction_survives_the_leader():
 
 
 if __name__ == "__main__":
-    with application() as shop:
+    with application(edition=int(os.environ.get("RQ_EDITION", "2"))) as shop:
         url = shop.setting("SQLAlchemy")
         engine = sa.create_engine(url)
         Base.metadata.create_all(engine)

@@ -24,7 +24,7 @@ func expect(isTrue bool, values ...any) {
 }
 
 func checkDialect(url string) {
-	db := open(url)
+	db := quiet(openGORM(url))
 	check(db.AutoMigrate(&Account{}))
 	check(db.Create(make([]Account, 2)).Error)
 	checkLocks(db)

@@ -1,5 +1,5 @@
 // The application of availability_test.py on GORM. With the argument "dialect", it tests that dialect instead.
-// openGORM comes from docs/develop/go.md.
+// openDatabase is what `.app add` prints, and openGORM comes from docs/develop/go.md.
 package main
 
 import (
@@ -34,7 +34,7 @@ func main() {
 		checkDialect("rqlite://" + os.Getenv("RQ_SINGLE") + "?transaction_mode=read_committed")
 		return
 	}
-	db := open(os.Getenv("DATABASE_URL"))
+	db := quiet(openDatabase())
 	fmt.Println("ready")
 	var requests sync.WaitGroup
 	defer requests.Wait()
@@ -55,8 +55,7 @@ func main() {
 	}
 }
 
-func open(url string) *gorm.DB {
-	db, err := openGORM(url)
+func quiet(db *gorm.DB, err error) *gorm.DB {
 	check(err)
 	db.Logger = logger.Discard
 	return db

@@ -1,7 +1,7 @@
 // The application of availability_test.py. usage: node availability.mjs drizzle|prisma
 
 import { createInterface } from "node:readline";
-import { db } from "./example.mjs";
+import { db } from "./db.mjs";
 
 async function withDrizzle() {
   const { eq, sql } = await import("drizzle-orm");
