@@ -144,6 +144,7 @@ Archiver::Status Archiver::status() const {
   if (!missing_.first_missing.empty()) status.damage = missing_.first_missing.front() + " is missing";
   if (!timeline_) return status;
   status.needs_timeline_id = contested_;
+  status.contested_by_own = contested_by_own_;
   status.gap = last_gap(*timeline_, previous_end_);
   // After `keep`, retention itself leaves a gap before the oldest base.
   if (status.gap && milliseconds(now - status.gap->to.time_ms) > std::min(kGapReportedFor, options_.config.keep))
@@ -376,6 +377,7 @@ Result<bool> Archiver::write_segment(Writer& writer) {
   const std::lock_guard lock(mutex_);
   timeline_ = writer.timeline();
   contested_ = writer.contested();
+  contested_by_own_ = writer.contested_by_own();
   previous_end_ = writer.previous_end();
   if (timeline_ && !missing_.damage.empty() && missing_.damage.front().base.timeline != timeline_->id) missing_ = {};
   attach_damage();

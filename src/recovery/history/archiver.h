@@ -62,6 +62,7 @@ class Archiver {
     std::uint64_t missing_files = 0;
     std::string damage;              // why some retained states are not restorable; empty: none is known
     bool needs_timeline_id = false;  // a restore of `latest` fails without it
+    bool contested_by_own = false;   // as in Writer
     std::optional<Range> gap;        // last_gap(), for a day after its end
   };
   Status status() const;
@@ -123,7 +124,7 @@ class Archiver {
   mutable std::mutex mutex_;  // guards all below
   std::condition_variable changed_;
   bool leading_ = false;
-  bool contested_ = false;  // these two as in Writer
+  bool contested_ = false, contested_by_own_ = false;  // these three as in Writer
   std::optional<Mark> previous_end_;
   std::optional<Timeline> timeline_;
   bool current_ = false;  // the last step succeeded, and saw all changes of `history-base`

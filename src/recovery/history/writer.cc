@@ -125,6 +125,10 @@ Result<> Writer::show_signs_of_life(const Catalog& catalog) {
   });
   const Result<const Timeline*> latest = choose_timeline(catalog, Point());
   contested_ = !latest || (*latest)->id != own;
+  Catalog of_this_log = catalog;
+  std::erase_if(of_this_log.timelines, [this](const Timeline& other) { return other.cluster != options_.cluster; });
+  const Result<const Timeline*> latest_own = choose_timeline(of_this_log, Point());
+  contested_by_own_ = !latest_own || (*latest_own)->id != own;
   if (!latest || !contested_) return {};
   RQ_CHECK(log_.append_marker());  // which fails on a deposed leader
   log::warn("history", "another cluster has begun timeline " + id_text((*latest)->id) +

@@ -64,6 +64,8 @@ class Writer {
   const std::optional<Timeline>& timeline() const { return timeline_; }
   // Whether `latest` without a timeline ID did not mean that timeline when the archive was last read.
   bool contested() const { return contested_; }
+  // The same among the timelines of this log alone, from which a restore of the whole cluster takes a named database.
+  bool contested_by_own() const { return contested_by_own_; }
   std::optional<Mark> previous_end() const { return previous_end_; }  // end_before() that timeline
 
  private:
@@ -94,7 +96,7 @@ class Writer {
   bool probed_ = false, attached_ = false;
   Term term_;                       // in which the archive was read
   std::vector<TimelineId> listed_;  // what it had then
-  bool rival_lacks_base_ = false, contested_ = false;
+  bool rival_lacks_base_ = false, contested_ = false, contested_by_own_ = false;
   std::optional<Timeline> timeline_;
   std::optional<Mark> previous_end_;
   std::map<Index, Outcome> outcomes_;  // from the entries after scanned_after_, up to scanned_to_

@@ -220,7 +220,9 @@ class History final : public Part {
     if (!status.timeline) return out;
     const history::Timeline& timeline = *status.timeline;
     const std::vector<history::Range> ranges = history::ranges(timeline);
-    if (status.needs_timeline_id) out.set_contested_timeline(id_text(timeline.id));
+    // A rebuild tells a named database from dropped ones of that name. Another cluster shows in the archive of `main`.
+    if (info_->is_main() ? status.needs_timeline_id : status.contested_by_own)
+      out.set_contested_timeline(id_text(timeline.id));
     out.set_archived_index(static_cast<std::int64_t>(timeline.tail.end.index.value));
     out.set_restorable_index(ranges.empty() ? 0 : static_cast<std::int64_t>(ranges.back().to.index.value));
     out.set_segments(static_cast<std::int64_t>(timeline.tail.number + 1));
