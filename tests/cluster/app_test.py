@@ -141,7 +141,12 @@ def test_it_can_be_interrupted_after_every_step():
                 running.append(subprocess.Popen(command, cwd=base, stdout=subprocess.PIPE, stderr=subprocess.PIPE))
                 notes = running[0].communicate(timeout=120)[1]
                 assert running[0].returncode == (-9 if is_killed else 0), (step, notes)
-            url = url_in(shell(node, "--profile admin.toml", add)[0])
+            settings, notes = shell(node, "--profile admin.toml", add)
+            url = url_in(settings)
+            if is_killed and step == "POST /access":  # indistinguishable from a secret that is in use elsewhere
+                assert f".token create {name}" in notes and "revoke" not in notes, notes
+                token = shell(node, "--profile admin.toml", f".token create {name}")[0]
+                url = url.replace("SECRET", re.search(r"^secret: *(\S+)", token, re.MULTILINE)[1])
             assert "transaction_mode=immediate" in url and query(url, "PRAGMA edition") == [(2,)], (step, url)
             assert dump_of(node, name, "--profile admin.toml") == dump, step
             (account,) = (one for one in node.json("GET", "/access")["users"] if one["name"] == name)
@@ -156,7 +161,58 @@ def test_a_write_before_the_load_is_kept():
         for name, write in (("a", "CREATE TABLE t(v)"), ("b", "PRAGMA user_version=5")):
             with Proxy(node, "/db/backup", lambda at=name, sql=write: Scoped(node, at).execute(sql) and False) as proxy:
                 notes = shell(node, f"-p {proxy.server_port}", f".app add {name} --from old.db", status=1)[1]
-            assert "another client has written" in notes and "orders" not in str(dump_of(node, name)), notes
+            assert "has other data" in notes and "orders" not in str(dump_of(node, name)), notes
+
+
+def test_the_late_load_of_an_earlier_run_counts():
+    with Cluster(1) as cluster:
+        node, dump = cluster.start().nodes[0], write_legacy_files(cluster.base)
+        with Proxy(node, "/db/backup", lambda: shell(node, "-D a", ".restore old.db") and False) as proxy:
+            shell(node, f"-p {proxy.server_port}", ".app add a --from old.db")
+        assert dump_of(node, "a") == dump
+
+
+def test_a_repeat_succeeds_only_with_the_same_data_and_prints_the_same_settings():
+    with Cluster(1) as cluster:
+        node, path = cluster.start().nodes[0], Path(cluster.base, "new.sql")
+        first = """CREATE TABLE "a ""b"(id INTEGER PRIMARY KEY AUTOINCREMENT, v);
+            INSERT INTO "a ""b"(v) VALUES(0.3), (x'610062'), ('1'), (NULL), ('café');
+            CREATE VIRTUAL TABLE f USING fts5(x); INSERT INTO f VALUES('word');"""
+        path.write_text(first, encoding="latin-1")
+        add = ".app add a --for django --from new.sql"
+        assert "--encoding" in shell(node, add, status=1)[1]
+        add += " --encoding latin1"
+        settings, notes = shell(node, add)
+        assert '"immediate"' in settings and "row locks are off" in notes, notes
+        assert Scoped(node, "a").rows("PRAGMA row_locks") == [[0]]
+        assert shell(node, add)[0] == settings and shell(node, ".app add a --for django")[0].startswith(settings)
+        version = node.json("GET", "/d/a/status")["store"]["db_applied_index"]
+        changes = [("0.3", "0.1 + 0.2"), ("0062", "0063"), ("'1'", "1"), ("NULL", "''"), ("word", "other")]
+        more = ("UPDATE sqlite_sequence SET seq=9", "PRAGMA user_version=1", 'CREATE INDEX i ON "a ""b"(v)')
+        for text in (*(first.replace(*change) for change in changes), *(first + one for one in more)):
+            path.write_text(text, encoding="latin-1")
+            output, notes = shell(node, add, status=1)
+            assert not output and re.search("other data.*omit --from.*restore.*Nothing was changed", notes), notes
+        assert node.json("GET", "/d/a/status")["store"]["db_applied_index"] == version
+        with open("/dev/full", "wb") as full:
+            command = [SHELL, "-p", str(node.http), "-e", ".app add a"]
+            done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, timeout=120, check=False)
+        assert done.returncode == 1 and b"could not be written" in done.stderr, done
+
+
+def test_starting_over_keeps_the_secret():
+    with SecureCluster(1, history=False) as cluster:
+        node, profile, add = cluster.start().nodes[0], "--profile cluster/admin.toml", ".app add r --from old.db"
+        write_legacy_files(cluster.base)
+        settings, notes = shell(node, profile, add)
+        assert "with your administrator's login" in notes, notes
+        shell(node, profile, ".drop r")
+        assert shell(node, profile, add)[0] == settings
+        assert Scoped(node.login("r"), "r").rows("SELECT count(*) FROM lines") == [[2]]
+
+        shell(node, profile, ".drop r")
+        (cluster.directory / "passwords/r").unlink()
+        shell(node, profile, re.search(r"\.grant [^;]*", shell(node, profile, add, status=1)[1])[0], add)
 
 
 def test_a_refusal_changes_nothing():
@@ -187,7 +243,8 @@ def test_a_refusal_changes_nothing():
             ("shop --from cut.db", "malformed"),
             ("shop --from cut.sql", "truncated"),
             ("shop --from pg.sql", "rqlite-pg-import"),
-            ("admin", "other permissions"),
+            ("admin", "another purpose"),
+            ("nodes", "another purpose"),
             ("named", "has the user app"),
             ("used", "edition 1 and has data"),
             ("live --from old.db", "has other data"),
@@ -221,7 +278,8 @@ def test_a_node_without_users_gets_each_kind_of_file_and_no_profile():
         settings = shell(node, ".app add new --for java")[0]
         assert "&compatibility=postgresql" in settings and "@" not in url_in(settings), settings
         shell(node, "-D new", "CREATE TABLE t(v)")
-        assert "&compatibility=postgresql" not in shell(node, ".app add new")[0]
+        settings, notes = shell(node, ".app add new")
+        assert "&compatibility=postgresql" not in settings and "omits compatibility=postgresql" in notes, notes
 
 
 def test_the_edition_changes_only_after_the_check():
@@ -252,6 +310,7 @@ def test_loads_report_findings_and_commands_work_in_edition_2():
         node, dump = cluster.leader(), write_legacy_files(cluster.base)
         assert shell(node, ".restore old.db") == ("Database restored successfully.\n", "")
         shell(node, ".edition 2", ".dump own.sql")
+        sync(node)  # a state after a load is restorable only from a later base
         index = node.json("POST", "/db/execute?raft_index", ["UPDATE orders SET state = state"])["raft_index"]
         sync(node)
         for load in (".restore old.db", ".boot old.db", ".restore own.sql", ".restore own.sql --offline"):

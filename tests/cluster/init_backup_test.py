@@ -2,14 +2,17 @@
 """`rqlited init -backup`, judged by real nodes, age, SQLite, and stores that verify their credentials."""
 
 import json
+import re
+import shlex
 import shutil
 import sqlite3
+import subprocess
 from contextlib import closing
 from pathlib import Path
 
 from disaster_harness import add_user, admitted, change, follow, values, write
-from harness import BINARY, run_tests
-from health_harness import wait_finding
+from harness import BINARY, run_tests, wait_for
+from health_harness import findings, wait_finding
 from history_stores import PREFIX, open_store
 from installer import PACKAGING, Host
 from secure_cluster import SecureCluster
@@ -67,7 +70,7 @@ def archive_and_rebuild(kind, size):
         cluster.install()
         for one in cluster.nodes:
             one.restart()
-        change(node, "PUT", "/databases/shop", {})
+        cluster.shell("-e", ".app add shop --for go")
         write(node, ROW, "/d/shop")
         analyst = add_user(node, "analyst")
         change(node, "POST", "/access/users/admin/tokens", {})
@@ -83,8 +86,15 @@ def archive_and_rebuild(kind, size):
         for one in cluster.nodes:
             one.start()
         wait_finding(node, "awaits_rebuild")
-        follow(cluster, "operate/recovery.md", "Rebuild a lost cluster")
+        assert "`.rebuild latest`" in cluster.shell("-e", ".app add shop", status=1)
+        if size == 1:
+            assert "describes only the database main" in cluster.shell("-e", ".rebuild latest")
+        else:
+            follow(cluster, "operate/recovery.md", "Rebuild a lost cluster")
         assert (values(cluster.start()), values(cluster, "shop"), admitted(analyst)) == ([ROW], [ROW], [True])
+        printed = cluster.shell("-e", ".app add shop --for go")
+        assert "shop:SECRET@" in printed and "revoke" not in printed, printed
+        assert [len(one["tokens"]) for one in node.json("GET", "/access")["users"] if one["name"] == "shop"] == [1]
 
 
 def test_a_directory_and_its_key_restore_a_lost_cluster():
@@ -94,6 +104,32 @@ def test_a_directory_and_its_key_restore_a_lost_cluster():
 def test_a_bucket_and_its_key_restore_a_lost_cluster():
     for kind in ("s3", "gcs", "azure"):
         archive_and_rebuild(kind, 1)
+
+
+def test_a_reused_name_needs_no_timeline_for_a_rebuild():
+    with SecureCluster(1) as cluster:
+        node = cluster.start().nodes[0]
+        cluster.shell("-e", ".create shop")
+        write(node, "dropped", "/d/shop")
+        cluster.shell("-e", ".sync --all", "-e", ".drop shop", "-e", ".create shop")
+        write(node, ROW, "/d/shop")
+        cluster.shell("-e", ".sync --all")
+        wait_for(lambda: "needs_timeline_id" in node.json("GET", "/d/shop/db/history"), "the second timeline")
+        assert "history_contested" not in str(findings(node))
+        cluster.wipe()
+        wait_finding(node.start(), "awaits_rebuild")
+        cluster.shell("-e", ".rebuild latest")
+        assert values(cluster.start(), "shop") == [ROW]
+
+
+def test_the_printed_command_starts_a_node_on_this_machine():
+    with SecureCluster(1) as cluster:
+        node = cluster.nodes[0]
+        (line,) = re.findall(r"^  rqlited (-config .*) &$", cluster.init_output, re.MULTILINE)
+        node.user = ("admin", node.password("admin"))
+        with open(node.log_path, "ab") as log:
+            node.process = subprocess.Popen([BINARY, *shlex.split(line)], cwd=cluster.base, stdout=log, stderr=log)
+        write(node.wait_ready(60), ROW)
 
 
 def test_a_new_key_cannot_hide_an_existing_archive():

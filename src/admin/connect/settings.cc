@@ -21,8 +21,8 @@ bool is_one_of(Stack stack, std::initializer_list<Stack> stacks) { return std::r
 // Empty for the driver's default.
 std::string transaction_mode(Stack stack, const Application& application) {
   if (is_one_of(stack, {Drizzle, Kysely, Knex, TypeScript})) return "";  // their default is immediate
-  if (application.origin == Origin::SqliteFile) return "immediate";      // it was written for one writer
   if (application.edition < 2) return "read_committed";
+  if (!application.has_row_locks) return "immediate";
   return is_one_of(stack, {Python, Go, Java}) ? "immediate" : "";  // an unknown framework may drop FOR UPDATE
 }
 
@@ -105,6 +105,12 @@ Result<Stack> parse_stack(std::string_view name) {
   return fail(Errc::BadRequest, "unknown stack " + json_string(name) + "; the stacks are " + joined(kStackNames));
 }
 
+Origin origin_of_data(std::int64_t application_id) {
+  constexpr std::int64_t kImportMark = 0x525150;
+  if (application_id / 256 != kImportMark) return Origin::Unknown;
+  return application_id % 256 == 't' || application_id % 256 == 'T' ? Origin::PostgreSqlForJava : Origin::PostgreSql;
+}
+
 std::string settings_text(Stack stack, const Application& application) {
   std::string_view rest = kTemplates.at(static_cast<std::size_t>(stack));
   const std::string comment(rest.substr(0, rest.find(' ') + 1));
@@ -117,7 +123,12 @@ std::string settings_text(Stack stack, const Application& application) {
     text += comment + "Replace SECRET with the user's secret. The shell's .token create makes a new one.\n";
   if (application.origin != Origin::Unknown) return text;
   text += comment + "If the application already has the option transaction_mode, keep it.\n";
-  if (is_one_of(stack, {Django, SqlAlchemy, Spring, Java}))
+  if (is_one_of(stack, {Spring, Java})) {
+    const std::size_t line = text.rfind('\n', text.find("jdbc:rqlite")) + 1;
+    const std::string indent(text.find_first_not_of(' ', line) - line, ' ');
+    text.insert(line, indent + comment + std::string(kJavaWarning) + "\n");
+  }
+  if (is_one_of(stack, {Django, SqlAlchemy}))
     text += comment + "If it has compatibility=postgresql, keep that too. Do not add it for existing data.\n";
   return text;
 }

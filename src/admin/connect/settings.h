@@ -38,7 +38,7 @@ inline constexpr std::array<std::string_view, 12> kStackNames = {"django",  "sql
 // Errors: Errc::BadRequest, which lists kStackNames.
 Result<Stack> parse_stack(std::string_view name);
 
-// Where the database's data came from. That decides the transaction mode and the encoding of values.
+// Where the database's data came from. That decides the encoding of values.
 enum class Origin : std::uint8_t {
   Empty,
   SqliteFile,         // or a dump of one
@@ -46,6 +46,10 @@ enum class Origin : std::uint8_t {
   PostgreSqlForJava,  // such an output with the encodings of the JDBC driver's compatibility=postgresql
   Unknown,            // existing data; the text says to keep the options that the application already has
 };
+
+// rqlite-pg-import sets the application ID to "RQP" and a letter for its --for (tools/pgimport/cli.py). That letter is
+// a capital one with --compatibility postgresql. Returns Unknown for any other ID.
+Origin origin_of_data(std::int64_t application_id);
 
 struct Application {
   std::vector<std::string> hosts;  // at least one, each HOST:PORT or HOST, with an IPv6 address in brackets
@@ -55,8 +59,14 @@ struct Application {
   std::string user;    // empty if the cluster has no users
   std::string secret;  // if this is empty and there is a user, the text has the placeholder SECRET and says so
   int edition = 2;
+  bool has_row_locks = true;  // in edition 2, they are off for an application that was written for one writer
   Origin origin = Origin::Unknown;
 };
+
+// The text for Java's stacks has this above the URL if the origin is Unknown.
+inline constexpr std::string_view kJavaWarning =
+    "The URL omits compatibility=postgresql, because the database has data. If the application has that option, KEEP "
+    "it; otherwise do not add it.";
 
 std::string settings_text(Stack stack, const Application& application);
 

@@ -46,11 +46,13 @@ TEST(PrintedSettings, AcceptsUsualNamesAndListsTheStacksOtherwise) {
   EXPECT_NE(parse_stack("rails").error().text().find("django, sqlalchemy, python"), std::string::npos);
 }
 
-TEST(PrintedSettings, TheModeDependsOnTheEditionAndTheOrigin) {
+TEST(PrintedSettings, TheModeDependsOnTheEditionAndRowLocks) {
   const std::string all_but_libsql = "django sqlalchemy python prisma gorm go spring java";
   EXPECT_EQ(stacks_with(shop(Origin::Empty), "transaction_mode", ""), "python go java");
   EXPECT_EQ(stacks_with(shop(Origin::Empty), "transaction_mode", "immediate"), "python go java");
-  EXPECT_EQ(stacks_with(shop(Origin::SqliteFile), "transaction_mode", "immediate"), all_but_libsql);
+  Application one_writer = shop(Origin::Unknown);
+  one_writer.has_row_locks = false;
+  EXPECT_EQ(stacks_with(one_writer, "transaction_mode", "immediate"), all_but_libsql);
   EXPECT_EQ(stacks_with(shop(Origin::Unknown, 1), "transaction_mode", "read_committed"), all_but_libsql);
   EXPECT_EQ(stacks_with(shop(Origin::Unknown, 1), "edition", ""), "");
 }
@@ -62,7 +64,8 @@ TEST(PrintedSettings, JavaGetsItsEncodingOnlyForDataThatHasIt) {
   EXPECT_EQ(stacks(Origin::PostgreSql), "django sqlalchemy");
   EXPECT_EQ(stacks(Origin::PostgreSqlForJava), "django sqlalchemy spring java");
   EXPECT_EQ(stacks(Origin::Unknown), "");
-  expect_part(Stack::Spring, shop(Origin::Unknown), "\n# If it has compatibility=postgresql, keep");
+  expect_part(Stack::Spring, shop(Origin::Unknown), "\n# " + std::string(kJavaWarning) + "\nspring.datasource.url=");
+  expect_part(Stack::Java, shop(Origin::Unknown), " // " + std::string(kJavaWarning) + "\n        pool.setJdbcUrl(");
 }
 
 TEST(PrintedSettings, ValuesStayText) {

@@ -1,6 +1,7 @@
 #include "console/connect_page.h"
 
 #include "base/json_writer.h"
+#include "base/strings.h"
 #include "connect/settings.h"
 
 namespace rq::console {
@@ -13,6 +14,8 @@ void add_connect_page(const hosting::Surroundings& around) {
       if (name == "user") application.user = value;
       if (name == "edition") application.edition = value == "2" ? 2 : 1;
       if (name == "empty") application.origin = connect::Origin::Empty;
+      if (name == "row_locks") application.has_row_locks = value == "1";
+      if (name == "application_id") application.origin = connect::origin_of_data(to_number<int>(value).value_or(0));
     }
     for (const replica::Member& member : view.members())
       if (view.conf().is_voter(member.raft_id) && !member.api_addr.empty())

@@ -1,7 +1,7 @@
 // The decisions of `.app add` (docs/reference/shell.md#applications). Pure. Each error is Errc::BadRequest.
 //
 // The command keeps no record of its progress. Each attempt examines the cluster and plans the steps that are missing,
-// in the order of AppPlan. Every state between two steps is one that plan_app() accepts.
+// in the order of AppPlan. plan_app() accepts every state between two steps, or names the one command that is missing.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +20,7 @@ namespace rq::shell {
 struct AppArguments {
   std::string name;
   std::optional<connect::Stack> stack;
-  std::string file;  // empty: none
+  std::string file, encoding;  // empty: none
 };
 Result<AppArguments> parse_app_arguments(std::span<const std::string> words);
 
@@ -33,19 +33,21 @@ struct Contents {
 struct AppState {
   std::optional<Contents> file;
   std::optional<Contents> database;  // nullopt: it does not exist
-  int edition = 1;
+  bool is_new = false;               // an attempt of this command has found that it did not exist
+  int edition = 1, row_locks = 0;
   Json access;                        // the response to GET /access; null if the cluster has no users
-  std::optional<std::string> secret;  // the content of passwords/NAME, if that exists
+  std::optional<std::string> secret;  // the content of secret_file, if that exists
+  std::string secret_file;
 };
 
 enum class SecretSource : std::uint8_t {
-  None,      // the cluster has no users, or the secret is in use and not saved here
-  Saved,     // AppState::secret is that of a valid token
-  NewUser,   // its first token
-  NewToken,  // no token was ever used or saved here, so the secret may have been lost before it was shown
+  None,     // the cluster has no users, or no valid secret is saved here
+  Saved,    // AppState::secret is that of a valid token
+  NewUser,  // its first token
 };
 struct AppPlan {
-  bool creates = false, sets_edition = false, loads = false;
+  bool creates = false, sets_edition = false, loads = false;  // a file that is not loaded is compared
+  bool grants = false;  // the drop of an earlier database has removed the user's permissions
   SecretSource secret = SecretSource::None;
   connect::Origin origin = connect::Origin::Unknown;
 };

@@ -11,15 +11,9 @@ namespace {
 using connect::Origin;
 
 // The token's ID is that of the secret "abc", by the test vector of FIPS 180-2.
-constexpr const char* kUnusedToken = R"({"id":"ba7816bf8f01","created":"t"})";
-constexpr const char* kUsedToken = R"({"id":"ba7816bf8f01","created":"t","last_used":"t"})";
+constexpr const char* kToken = R"({"id":"ba7816bf8f01","created":"t"})";
 
 Json users_of(const std::string& users) { return Json::parse(R"({"users":[)" + users + "]}").value_or(Json()); }
-
-Json shop_user_with(const std::string& tokens) {
-  return users_of(R"({"name":"shop","database":"shop","perms":["execute@shop","query@shop"],"tokens":[)" + tokens +
-                  "]}");
-}
 
 AppState shop_with(std::set<std::string> tables, std::int64_t application_id = 0) {
   return {.database = Contents{std::move(tables), application_id}, .edition = 2};
@@ -36,8 +30,9 @@ TEST(AppRules, AcceptsOptionsInAnyOrderAndForm) {
   EXPECT_EQ(given->name, "shop");
   EXPECT_EQ(given->file, "my shop.db");
   EXPECT_EQ(given->stack, connect::Stack::Django);
-  for (const char* const text : {"", "add", "drop shop", "add a b", "add Shop", "add main", "add v2", "add a --for",
-                                 "add a --for cobol", "add a --from=", "add a --to b", "add a --for go --for java"})
+  for (const char* const text :
+       {"", "add", "drop shop", "add a b", "add Shop", "add main", "add v2", "add a --for", "add a --for cobol",
+        "add a --from=", "add a --to b", "add a --encoding latin1", "add a --for go --for java"})
     EXPECT_FALSE(parse_app_arguments(command_words(text))) << text;
 }
 
@@ -47,7 +42,7 @@ TEST(AppRules, ChangesTheEditionOnlyOfAnEmptyDatabaseThatNoUserNames) {
   state.access = users_of(R"({"name":"ana","perms":["read@shop:orders"]})");
   EXPECT_NE(refusal_of(state).find("has the user ana"), std::string::npos);
   state.database.reset();
-  EXPECT_NE(refusal_of(state).find("ana already has permissions"), std::string::npos);
+  EXPECT_NE(refusal_of(state).find("permissions for a database shop: ana"), std::string::npos);
   EXPECT_NE(refusal_of({.database = Contents{.tables = {"t"}}}).find("has data"), std::string::npos);
 }
 
@@ -57,9 +52,7 @@ TEST(AppRules, LoadsOnlyIntoAnEmptyDatabase) {
     return state;
   };
   EXPECT_TRUE(plan_app("shop", with_file(shop_with({})))->loads);
-  EXPECT_FALSE(plan_app("shop", with_file(shop_with({"a", "b", "c"})))->loads);
-  EXPECT_NE(refusal_of(with_file(shop_with({"a"}))).find("other data"), std::string::npos);
-  EXPECT_NE(refusal_of(with_file(shop_with({"a", "b"}, 0x52515074))).find("other data"), std::string::npos);
+  EXPECT_FALSE(plan_app("shop", with_file(shop_with({"a", "b"})))->loads);
 }
 
 TEST(AppRules, OnlyEmptyDataOrAnImportWithTextTimesSuitsJavasOption) {
@@ -70,24 +63,23 @@ TEST(AppRules, OnlyEmptyDataOrAnImportWithTextTimesSuitsJavasOption) {
   EXPECT_EQ(plan_app("shop", {.file = Contents{{"t"}, -1}})->origin, Origin::SqliteFile);
 }
 
-TEST(AppRules, CreatesAnotherTokenOnlyIfNoneIsSavedOrUsed) {
-  const auto source = [](const std::string& tokens, std::optional<std::string> secret) {
-    AppState state = shop_with({});
-    state.access = shop_user_with(tokens);
-    state.secret = std::move(secret);
-    return plan_app("shop", state)->secret;
-  };
-  EXPECT_EQ(source(kUnusedToken, std::nullopt), SecretSource::NewToken);
-  EXPECT_EQ(source(kUsedToken, "abc"), SecretSource::Saved);
-  EXPECT_EQ(source(kUnusedToken, "revoked"), SecretSource::None);
-  for (const char* const tokens : {kUsedToken, "", R"({"id":"file:shop"})"})
-    EXPECT_EQ(source(tokens, std::nullopt), SecretSource::None) << tokens;
+TEST(AppRules, GrantsAgainOnlyForANewDatabaseAndASavedSecret) {
+  const Json left = users_of(R"({"name":"shop","database":"shop","perms":[],"tokens":[)" + std::string(kToken) + "]}");
+  EXPECT_TRUE(plan_app("shop", {.access = left, .secret = "abc"})->grants);
+  for (const AppState& state :
+       {AppState{.access = left, .secret = "revoked", .secret_file = "p/shop"},
+        AppState{.database = Contents(), .edition = 2, .access = left, .secret = "abc", .secret_file = "p/shop"}})
+    EXPECT_NE(refusal_of(state).find("execute@shop; for a new one, run .user drop shop and delete the file p/shop"),
+              std::string::npos);
 }
 
-TEST(AppRules, RefusesAnotherUserOrSecretOfThatName) {
-  EXPECT_NE(refusal_of({.access = users_of(R"({"name":"shop","perms":["all"]})")}).find("other permissions"),
-            std::string::npos);
-  EXPECT_NE(refusal_of({.access = users_of(""), .secret = "abc"}).find("passwords/shop exists"), std::string::npos);
+TEST(AppRules, NamesAllObstaclesAtOnce) {
+  const std::string refusal = refusal_of(
+      {.access = users_of(R"({"name":"a","perms":["all@shop"]},{"name":"b","perms":["query@shop"]})"),
+       .secret = "abc",
+       .secret_file = "p/shop"});
+  EXPECT_NE(refusal.find("delete the file p/shop"), std::string::npos);
+  EXPECT_NE(refusal.find("shop: a, b"), std::string::npos);
 }
 
 TEST(AppRules, NamesAnImportForAnotherStack) {

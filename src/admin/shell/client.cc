@@ -154,8 +154,8 @@ Result<web::Response> Client::send_write(web::Request request, Patience patience
   return response;
 }
 
-Result<web::Response> Client::send_to_cluster(web::Request request, Patience patience) {
-  return fail_over(std::move(request), patience, {});
+Result<web::Response> Client::send_to_cluster(web::Request request, Patience patience, const web::BodySink& sink) {
+  return fail_over(std::move(request), patience, sink);
 }
 
 Result<web::Response> Client::fail_over(web::Request request, Patience patience, const web::BodySink& sink) {

@@ -41,7 +41,8 @@ class Client {
   bool is_v10() const { return is_v10_; }
 
   // As send(), for a route that is not under /d/NAME/.
-  Result<web::Response> send_to_cluster(web::Request request, Patience patience = Patience::Whole);
+  Result<web::Response> send_to_cluster(web::Request request, Patience patience = Patience::Whole,
+                                        const web::BodySink& sink = {});
 
   // send(), send_once(), poll() and look() put d/NAME/ before their targets. Empty: the server chooses the database.
   void use(std::string database) { database_ = std::move(database); }

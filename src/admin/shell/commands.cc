@@ -34,7 +34,7 @@ const std::vector<Session::Command>& Session::commands() {
        "add NAME [--for STACK] [--from FILE]",
        "Create a database and user for an application, and print its settings",
        &Session::run_app,
-       {"add", "--for", "--from"},
+       {"add", "--for", "--from", "--encoding"},
        true},
       {".backfill",
        "[--from KEY] [--to KEY] [--rows N] [--unchecked] TABLE STATEMENT",
@@ -370,7 +370,7 @@ void Session::run_help(const std::string& argument) {
   print("\nAdditional commands:\n" + more +
         "\n"
         "Input files can be UTF-8 or UTF-16, and gzip-compressed. For other encodings, pass\n"
-        "--encoding NAME to .read, .import or .restore.\n"
+        "--encoding NAME to .read, .import, .restore or .app add.\n"
         "A POINT is latest, a time with a zone (2026-03-01T14:05:00Z), -15m, a log index, or before:INDEX.\n"
         "A PERMISSION is, for example, all, query (in main), execute@DATABASE or read@DATABASE:TABLE.\n"
         "Additional output modes: box, table, markdown, html, insert [TABLE], tabs, list, csv-exact.\n"

@@ -94,6 +94,10 @@ void Session::run_rebuild(const std::string& argument) {
     return error(".rebuild requires the database main, and a node of a release that has this command", 2);
   if (response->status != 200 || !body.has("rebuilt")) return report_history_error(*response, "the all permission");
   print(rebuild_text(body));
+  if (!body["databases"].elements().empty())
+    note_on_stderr(
+        "the first line describes only the database main. Each of the others is restored from its own files, and can "
+        "have later writes");
   for (const Json& warning : body["warnings"].elements()) note(warning.text());
 }
 

@@ -293,7 +293,7 @@ class Session {
   void run_import(const std::string& argument);
   void run_restore(const std::string& argument);
   // Writes a SQLite file with its journals, or the result of a dump, to the new file `copy`. Either may be compressed.
-  Result<> copy_as_database(const std::string& path, const std::string& copy);
+  Result<> copy_as_database(const std::string& path, const std::string& encoding, const std::string& copy);
   void report_restore(const web::Response& response, const std::string& path, bool is_image);
   void restore_through_file(const std::string& path, const std::string& encoding, bool offline);  // large_restore.cc
   std::optional<web::Response> upload_database(web::Request request, bool is_image);  // nothing: an error was reported

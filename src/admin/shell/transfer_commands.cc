@@ -154,9 +154,9 @@ bool Session::include_journals(const std::string& path, bool packed, std::unique
   return true;
 }
 
-Result<> Session::copy_as_database(const std::string& path, const std::string& copy) {
+Result<> Session::copy_as_database(const std::string& path, const std::string& encoding, const std::string& copy) {
   RQ_TRY(Upload upload, upload_of(path));
-  RQ_TRY(const auto dump, upload.is_image ? std::unique_ptr<TextInput>() : open_sql(path, settings_.encoding));
+  RQ_TRY(const auto dump, upload.is_image ? std::unique_ptr<TextInput>() : open_sql(path, encoding));
   const auto convert = [&]() -> Result<> {
     if (dump->peek(100).find("-- PostgreSQL database dump") != std::string_view::npos)
       return fail(Errc::BadRequest, "this is a dump of PostgreSQL; convert it with rqlite-pg-import");

@@ -9,6 +9,7 @@
 #include "app/rqlited/init_archive.h"
 #include "app/rqlited/parts.h"
 #include "base/database_name.h"
+#include "base/localhost.h"
 #include "base/strings.h"
 #include "discovery/leader_key.h"
 #include "setup/operations.h"
@@ -186,6 +187,13 @@ Result<std::string> Init::create() {
   steps += "Install and start the nodes, on machines that have the Debian package:\n" + install(change.nodes);
   steps += "Check the cluster:\n  ssh " + hosts.front().http.host +
            " sudo -u rqlite rqlited doctor -config /etc/rqlite/rqlited.toml\n";
+  if (is_loopback_host(hosts.front().http.host)) {
+    const std::string data = (std::filesystem::absolute(flags_.directory) / "").lexically_normal().parent_path();
+    steps += "Or start the nodes on this machine, without the package:\n";
+    for (const setup::Node& node : change.nodes)
+      steps += "  rqlited -config " + path(node.name + "/rqlited.toml") + " " +
+               discovery::shell_word(data + "-data-" + node.name) + " &\n";
+  }
   const std::string shell = "  rqlite --profile " + path("admin.toml");
   steps += "Open the shell as the administrator:\n" + shell + "\n";
   if (!flags_.backup.key_file.empty())

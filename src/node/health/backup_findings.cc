@@ -118,7 +118,7 @@ void check_backups(Findings& out, const Cluster& cluster, const Group& main) {
   if (production && !without.empty())
     out.push_back(about_backups(Finding::Level::Warning, "no_backups",
                                 "these voters of a production cluster make no backups: " + joined(without),
-                                "add an archive with `rqlited init -o DIR -history FILE`, "
+                                "add an archive with `rqlited init -o DIR -backup LOCATION`, "
                                 "or see docs/operate/backup.md"));
 }
 

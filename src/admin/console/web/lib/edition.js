@@ -6,7 +6,7 @@ import { el } from "./el.js";
 const kFindingsShown = 50;
 
 /** @param {string} name @param {AbortSignal} [signal] */
-async function pragma(name, signal) {
+export async function pragma(name, signal) {
   const [result] = (await run([`PRAGMA ${name}`], { reads: true, ...(signal && { signal }) })).results;
   if (result?.error) throw new Error(result.error);
   return [...(result?.rows ?? [])];

@@ -1,7 +1,7 @@
 // The settings that connect an application to this database. The node writes them, as it does for `.app add`.
 import { api, inWords, isAbort, session } from "../lib/api.js";
 import { rowsOf } from "../lib/db.js";
-import { loadEdition } from "../lib/edition.js";
+import { loadEdition, pragma } from "../lib/edition.js";
 import { el } from "../lib/el.js";
 import { copyText } from "../lib/value.js";
 
@@ -10,6 +10,8 @@ export async function show(view) {
   const { signal } = view;
   const edition = await loadEdition(signal);
   const { rows } = await rowsOf("SELECT 1 FROM sqlite_schema WHERE name NOT GLOB 'sqlite_*' LIMIT 1", { signal });
+  const setting = async (/** @type {string} */ name) => `${name}=${Number((await pragma(name, signal))[0]?.[0] ?? 0)}`;
+  const facts = `${await setting("row_locks")}&${rows.length > 0 ? await setting("application_id") : "empty"}`;
   // `.app add` names the user after the database, and `rqlited init` creates `app` for `main`.
   const usual = session.database === "main" ? "app" : session.database;
   const user = el("input", { type: "text", name: "user", spellcheck: false, autocomplete: "off", placeholder: usual });
@@ -17,7 +19,7 @@ export async function show(view) {
   /** @returns {Promise<Record<string, string>>} */
   const load = () => {
     const query = new URLSearchParams({ user: session.auth ? user.value.trim() || usual : "", edition: `${edition}` });
-    return api.get(`api/connect?${query}${rows.length > 0 ? "" : "&empty"}`, { signal });
+    return api.get(`api/connect?${query}&${facts}`, { signal });
   };
   let texts = await load();
   const wanted = view.query.get("stack");
