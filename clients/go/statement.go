@@ -13,6 +13,8 @@ const parametersMax = 250_000 // above SQLite's limit
 var plainPattern = regexp.MustCompile(
 	`^((BEGIN|COMMIT|END|ROLLBACK)( TRANSACTION)?|BEGIN (DEFERRED|CONCURRENT|READ COMMITTED|TRANSACTION READONLY))$`)
 
+var editionPattern = regexp.MustCompile(`^PRAGMA (\S+ \. )?\W?EDITION\W? [=(]`)
+
 // statement is what the driver has to know about SQL before it sends it.
 type statement struct {
 	sql        string
@@ -24,6 +26,7 @@ type statement struct {
 
 	isPlain      bool // a well-formed COMMIT, ROLLBACK, or BEGIN that takes no lock: it need not be sent at once
 	isConcurrent bool // it makes its transaction a concurrent one
+	setsEdition  bool
 }
 
 func (s *statement) onlyReads() bool { return oneOf(s.verb, "SELECT", "VALUES", "EXPLAIN") }
@@ -60,6 +63,11 @@ func parseScript(text string) ([]*statement, error) {
 		}
 	}
 	finish(len(text))
+	for _, s := range statements {
+		if s.setsEdition && len(statements) > 1 { // the server would get it alone
+			return nil, errors.New("a script cannot change the edition; send PRAGMA edition alone")
+		}
+	}
 	return statements, nil
 }
 
@@ -88,6 +96,7 @@ func examine(sql string, tokens []string) *statement {
 	s.isPlain = s.controlsTransaction() && plainPattern.MatchString(upper(strings.Join(tokens, " ")))
 	if s.verb == "PRAGMA" {
 		s.foreignKeys = foreignKeysSetBy(tokens)
+		s.setsEdition = editionPattern.MatchString(upper(strings.Join(tokens, " ")))
 	}
 	for i := 0; i < len(tokens) && oneOf(s.verb, "BEGIN", "PRAGMA"); i++ {
 		s.isConcurrent = s.isConcurrent || upper(tokens[i]) == "CONCURRENT"

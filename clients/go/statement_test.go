@@ -23,6 +23,18 @@ func TestVerbs(t *testing.T) {
 	}
 }
 
+func TestAScriptCannotChangeTheEdition(t *testing.T) {
+	for script, isRefused := range map[string]bool{
+		"SELECT 1; pragma main.'edition'(1)":         true,
+		"PRAGMA edition=1;":                          false,
+		"PRAGMA edition; PRAGMA table_info(edition)": false,
+	} {
+		if _, err := parseScript(script); (err != nil) != isRefused {
+			t.Error(script, err)
+		}
+	}
+}
+
 func FuzzParseScript(f *testing.F) {
 	for _, seed := range []string{"CREATE TRIGGER; END;", "WITH ) SELECT ?9 :a $1;", "RELEASE [", "RELEASE '", "?0 /*"} {
 		f.Add(seed)

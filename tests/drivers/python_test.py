@@ -404,6 +404,13 @@ def test_create_database_selects_the_edition_although_it_was_interrupted():
             rqlitepp.connect(url).execute("CREATE TABLE IF NOT EXISTS t(v)")
 
 
+def test_a_script_cannot_change_the_edition():
+    with contextlib.closing(rqlitepp.connect(url := new_database())) as connection:
+        connection.executescript("PRAGMA edition; PRAGMA table_info(edition)")
+        raised(rqlitepp.ProgrammingError, connection.executescript, "SELECT 1; pragma main.'edition'(2)")
+        assert edition_of(url) == 1
+
+
 def test_create_database_keeps_the_edition_of_an_existing_database():
     used, empty = new_database(), new_database()
     rqlitepp.connect(used).execute("CREATE TABLE t(v)")

@@ -311,6 +311,8 @@ class BaseCursor:
         try:
             verbs = set()
             for statement in map(examine, split(script)):
+                if statement.sets_edition:  # the server would get it alone
+                    raise _errors.ProgrammingError("a script cannot change the edition; send PRAGMA edition alone")
                 verbs.add(statement.verb)
                 elements = [statement.element([None] * len(statement.names))]
                 if statement.verb and connection._autocommit:

@@ -22,6 +22,7 @@ _TOKEN = re.compile(
 _CHANGES = ("INSERT", "REPLACE", "UPDATE", "DELETE")
 _CONTROL = ("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "ROLLBACK TO")
 _PLAIN = re.compile(r"(?ai)(BEGIN|COMMIT|END|ROLLBACK)( TRANSACTION)?|BEGIN (DEFERRED|CONCURRENT|TRANSACTION READONLY)")
+_SETS_EDITION = re.compile(r"PRAGMA (\S+ \. )?\W?EDITION\W? [=(]", re.IGNORECASE)
 _INSPECTS = re.compile(
     r"(?ai)PRAGMA (\S+ \. )?(?!query_only|concurrent)"
     r"(\w+|(table_\w+|index_\w+|foreign_key_(list|check)|(integrity|quick)_check) .*)"
@@ -54,6 +55,7 @@ class Statement:
     is_plain_query: bool  # it reads or inspects, and takes no lock
     changes_rows: bool
     controls_transaction: bool
+    sets_edition: bool
     opening: str  # its element, up to the parameters
 
     def element(self, parameters: Parameters) -> bytes:
@@ -132,6 +134,7 @@ def _examine(sql: str) -> Statement:
         is_plain_query=(only_reads or inspects) and not locking_clauses,
         changes_rows=verb in _CHANGES,
         controls_transaction=verb in _CONTROL,
+        sets_edition=verb == "PRAGMA" and _SETS_EDITION.match(" ".join(tokens)) is not None,
         opening="[" + _quoted(sql),
     )
 

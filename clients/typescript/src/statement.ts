@@ -8,6 +8,7 @@ const IGNORED = /^(\ufeff|--|\/\*)/;
 const TRIGGER = /^(EXPLAIN (QUERY PLAN )?)?CREATE (TEMP |TEMPORARY )?TRIGGER /i;
 const PLAIN =
   /^((BEGIN|COMMIT|END|ROLLBACK)( TRANSACTION)?|BEGIN (DEFERRED|CONCURRENT|READ COMMITTED|TRANSACTION READONLY))$/i;
+const SETS_EDITION = /^PRAGMA (\S+ \. )?\W?EDITION\W? [=(]/i;
 const READS = ["SELECT", "VALUES", "EXPLAIN"];
 const CHANGES = ["INSERT", "REPLACE", "UPDATE", "DELETE"];
 const CONTROLS = ["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "ROLLBACK TO"];
@@ -30,6 +31,7 @@ export interface Statement {
   controlsTransaction: boolean;
   isPlain: boolean; // a well-formed COMMIT, ROLLBACK, or BEGIN that takes no lock: it need not be sent immediately
   isConcurrent: boolean; // it makes its transaction a concurrent one
+  setsEdition: boolean;
   foreignKeys: string; // "ON" or "OFF" if it is a PRAGMA that sets them
 }
 
@@ -65,6 +67,8 @@ function split(text: string): Statement[] {
     }
   }
   if (tokens.length > 0) statements.push(examine(text.slice(begin), tokens));
+  const hidesEdition = statements.length > 1 && statements.some((one) => one.setsEdition); // the server gets it alone
+  if (hidesEdition) throw misuse("a script cannot change the edition; send PRAGMA edition alone");
   return statements;
 }
 
@@ -86,6 +90,7 @@ function examine(sql: string, tokens: string[]): Statement {
     controlsTransaction,
     isPlain: controlsTransaction && PLAIN.test(tokens.join(" ")),
     isConcurrent: ["BEGIN", "PRAGMA"].includes(verb) && tokens.map(upper).includes("CONCURRENT"),
+    setsEdition: verb === "PRAGMA" && SETS_EDITION.test(tokens.join(" ")),
     foreignKeys: verb === "PRAGMA" ? foreignKeysSetBy(tokens) : "",
   };
 }

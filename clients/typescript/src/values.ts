@@ -43,6 +43,7 @@ function bindText(text: string, args: InArgs, signal?: AbortSignal): Bound[] {
       isPlain,
       isConcurrent,
       foreignKeys: statement.foreignKeys,
+      setsEdition: statement.setsEdition,
       json,
       signal,
     });

@@ -160,6 +160,8 @@ public final class JdbcTest {
     private static void settings() throws SQLException {
         java.sql.Driver driver = DriverManager.getDriver(url);
         equal(db.getMetaData().getDriverVersion(), driver.getMajorVersion() + "." + driver.getMinorVersion() + ".0");
+        fails("HYC00", () -> db.createStatement().execute("SELECT 1; pragma main.'edition'(2)"));
+        db.createStatement().execute("PRAGMA edition; PRAGMA table_info(edition)");
         Properties properties = new Properties();
         properties.putAll(Map.of("foreign_keys", false, "date_class", "text", "edition", 1));
         try (Connection own = DriverManager.getConnection(url + "?foreign_keys=on&edition=2", properties)) {

@@ -73,6 +73,8 @@ withTable("a batch is atomic", async (client) => {
 });
 
 withTable("no transaction leaks into the pool, and no statement out of a transaction", async (client) => {
+  await assert.rejects(client.executeMultiple("SELECT 1; pragma main.edition(2)"), /cannot change the edition/);
+  await client.executeMultiple("PRAGMA edition; PRAGMA table_info(edition)");
   await assert.rejects(client.executeMultiple("BEGIN; INSERT INTO t(v) VALUES(1)"), /left a transaction open/);
   const tx = await client.transaction();
   const calls = [

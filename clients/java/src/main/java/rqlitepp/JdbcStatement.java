@@ -62,6 +62,9 @@ class JdbcStatement extends StatementDefaults {
                 boolean returnsKeys = keyColumns != null && keyColumns.length > 0 && sql.changesRows();
                 calls.add(returnsKeys ? returning(sql, keyColumns) : new Call(sql, sql.json(), "", 0));
             }
+            if (calls.size() > 1 && calls.stream().anyMatch(call -> call.sql().setsEdition())) { // it is sent alone
+                throw Failure.unsupported("changing the edition in a script");
+            }
             return calls;
         }
 

@@ -28,6 +28,7 @@ record Sql(String text, String json, String verb, String subject, int parameterC
     private static final Pattern PLAIN = Pattern.compile(
             "(?i)\\s*((BEGIN|COMMIT|END|ROLLBACK)( TRANSACTION)?|"
             + "BEGIN (DEFERRED|CONCURRENT|READ COMMITTED|TRANSACTION READONLY))");
+    private static final Pattern SETS_EDITION = Pattern.compile("(?i)PRAGMA (\\S+ \\. )?\\W?EDITION\\W? [=(]");
     private static final Set<String> CHANGES = Set.of("INSERT", "REPLACE", "UPDATE", "DELETE");
     private static final Set<String> READS = Set.of("SELECT", "VALUES", "EXPLAIN");
     private static final Set<String> CONTROL =
@@ -44,6 +45,10 @@ record Sql(String text, String json, String verb, String subject, int parameterC
 
     boolean controlsTransaction() {
         return CONTROL.contains(verb);
+    }
+
+    boolean setsEdition() {
+        return verb.equals("PRAGMA") && SETS_EDITION.matcher(String.join(" ", tokens(text))).lookingAt();
     }
 
     static String quote(String name) {
