@@ -104,7 +104,9 @@ def test_only_a_single_statement_of_a_permitted_user_changes_it():
         assert "alone" in error_of(shop, pragma, route="/db/execute?transaction")
         assert "alone" in shop.request("POST", "/db/load", pragma, headers={"Content-Type": "text/plain"})[1]
         shop.request("POST", "/db/execute?queue&wait", [pragma])
-        shop.request("POST", "/db/query", [pragma])
+        assert "a query cannot" in error_of(shop, pragma, route="/db/query")
+        batch = {"type": "batch", "batch": {"steps": [{"stmt": {"sql": sql}} for sql in ("SELECT 1", pragma)]}}
+        assert "alone" in shop.request("POST", "/v2/pipeline", {"requests": [batch]})[1]
         session = Session()
         session.run(shop, "BEGIN")
         assert "alone" in refusal(session.run, shop, pragma)

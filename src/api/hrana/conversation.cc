@@ -8,6 +8,7 @@
 
 #include "command/render.h"
 #include "hrana/results.h"
+#include "sql/edition.h"
 
 namespace rq::hrana {
 namespace {
@@ -189,6 +190,8 @@ void Conversation::begin_request() {
   }
   for (Step& step : current().steps) {
     Text& text = texts_.emplace_back(examined(step.statement.sql));
+    if (current().steps.size() > 1 && sql::sets_edition(text.statement.facts))
+      text.refusal = error_json(sql::kEditionNotAlone, "SQLITE_ERROR");
     if (!text.refusal.empty()) continue;
     auto arguments = arguments_of(text, step.statement);
     if (arguments)

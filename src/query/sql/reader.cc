@@ -26,8 +26,8 @@ constexpr std::size_t kRememberedBytes = 4096;  // longer texts are not remember
 constexpr std::string_view kWriteRefused = "attempt to change database via query operation";
 // PRAGMAs that reach beyond this connection and its request when they set something: files, the protection of the
 // schema.
-constexpr std::string_view kRefusedSettings[] = {"data_store_directory", "query_only", "temp_store_directory",
-                                                 "writable_schema"};
+constexpr std::string_view kRefusedSettings[] = {"data_store_directory", "edition", "query_only",
+                                                 "temp_store_directory", "writable_schema"};
 constexpr std::uint32_t kMarkEffect = 1;   // transaction control or a PRAGMA with a value
 constexpr std::uint32_t kMarkControl = 2;  // transaction control
 

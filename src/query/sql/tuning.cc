@@ -60,6 +60,7 @@ struct Reason {
   std::string_view name, why;
 };
 constexpr std::array kReasons = {
+    Reason{"edition", "not authorized: a query cannot change the edition"},
     Reason{"query_only", "not authorized: PRAGMA query_only can't be set, /db/query serves what must not write"},
     Reason{"temp_store_directory",
            "not authorized: the folder of temporary files belongs to the node, not to PRAGMA temp_store_directory"},
