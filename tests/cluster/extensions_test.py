@@ -37,6 +37,7 @@ def test_three_nodes_write_and_read_with_an_extension():
             "CREATE INDEX i ON t(twice(v) + 1)",
             "INSERT INTO t(v) VALUES(21)",
             "UPDATE t SET v = twice(v)",
+            "ANALYZE",
             "CREATE VIRTUAL TABLE n USING notes",
             "INSERT INTO n VALUES('a note'), ('another')",
         )

@@ -435,7 +435,9 @@ Result<RequestRun::Piece> RequestRun::prepare(std::string_view rest) {
   piece.last = sql::is_over(piece.statement.tail());
   if ((piece.marks & Guard::kStatistics) != 0) entry_.statistics = true;
   if ((!piece.reads || stored_) && !connection.extensions().files.empty() && !connection.extensions().trusted) {
-    if (const char* name = rq_unsteady_function(piece.statement.handle()))
+    // ANALYZE calls only functions of SQLite's own, which earlier feature versions took for an extension's.
+    const bool analyzes = apply_rules(writer_.settings()) >= kEditions && sql::TokenCursor(rest).take("analyze");
+    if (const char* name = analyzes ? nullptr : rq_unsteady_function(piece.statement.handle()))
       return fail(Errc::Sql, sql::why_not_in_a_write(name));
   }
   return piece;

@@ -77,7 +77,7 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //  19: sql::dialect_functions().
 //  20: PRAGMA row_locks; pb::Unit.Step.is_row_change; pb::Request.trial.
 //  21: pb::Request.erases_responses.
-//  22: PRAGMA edition; pb::Request.may_set_edition; pb::Session.edition.
+//  22: PRAGMA edition; pb::Request.may_set_edition; pb::Session.edition; ANALYZE beside extensions.
 inline constexpr std::uint32_t kNewestApplyRules = 22;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
