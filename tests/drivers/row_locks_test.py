@@ -2,6 +2,7 @@
 """Row locks on a cluster: the cases that seeded schedules do not reach. Database.play() explains the scripts."""
 
 import json
+import re
 from pathlib import Path
 
 from interleavings_test import in_background, run_tests
@@ -202,6 +203,13 @@ def test_the_wal_restarts_while_transactions_are_open():
         wait_for(has_restarted, "the WAL to restart")
         db.play(f"""a: {VALUES} -> 1 1 0 | a: ROLLBACK TO s | c: {THREE} -> waits | a: COMMIT | b: COMMIT
             c: resumes | c: COMMIT | x: {VALUES} -> 1 0 1""")
+
+
+def test_automatic_maintenance_does_not_roll_back_a_job():
+    with Database(1, ["-tx-turn-timeout=100ms", "-log-level=debug", "-auto-optimize-int=2s"]) as db, db.case(SCHEMA):
+        db.play(f"a: {ONE}")
+        wait_for(lambda: re.search("postponed automatic|database optimized", db.node.log()), "the maintenance", 120)
+        db.play(f"a: {TWO} | a: COMMIT | x: {VALUES} -> 1 1 0")
 
 
 def test_an_idle_holder_is_rolled_back_only_for_the_exclusive_lock():

@@ -265,7 +265,7 @@ Result<std::unique_ptr<Store>> Store::open(const Options& options, io::Disk& dis
   keeper.quota = [raw = store.get()] { return raw->quota(); };
   keeper.room_for_vacuum = [raw = store.get()] { return raw->room_for_vacuum(); };
   keeper.propose = [raw = store.get()](const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter) {
-    raw->propose_anything(proposal, std::move(waiter));
+    raw->propose_maintenance(proposal, std::move(waiter));
   };
   if (options.caches.release_unused) keeper.release_unused = [raw = store.get()] { raw->release_unused(); };
   store->keeper_ = std::make_unique<Keeper>(std::move(keeper), disk, clock, rng, metrics, *store->executor_,
@@ -617,13 +617,16 @@ void Store::propose_alone(const pb::Proposal& proposal) {
   propose_anything(proposal, std::make_shared<LoadWaiter>([](const Result<Index>&) {}));
 }
 
-// An entry of its own that may change more than rows.
-void Store::propose_anything(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter) {
-  gate_.enter_all([this, bytes = proposal.SerializeAsString(),
-                   waiter = std::move(waiter)](transaction::Gate::Pass pass) {
+// An entry of its own that may change more than rows. If it is withdrawn, `waiter` is not called.
+void Store::propose_anything(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter,
+                             std::function<bool()> withdrawn) {
+  auto entered = [this, bytes = proposal.SerializeAsString(),
+                  waiter = std::move(waiter)](transaction::Gate::Pass pass) {
+    if (!pass) return log::debug("store", "postponed automatic maintenance, which waited for a transaction");
     admission_.add(
         {.bytes = bytes, .alone = true, .waiter = std::make_shared<PassingWaiter>(std::move(pass), waiter)});
-  });
+  };
+  gate_.enter(sql::TableUse::everything(), {}, std::move(entered), std::move(withdrawn));
 }
 
 // The log may stand at a snapshot whose state isn't installed yet: its membership is known by then.

@@ -390,7 +390,9 @@ class Store {
   bool give_up_database(const std::string& why);
   bool database_failed();
 
-  void propose_anything(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter);
+  void propose_anything(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter,
+                        std::function<bool()> withdrawn = nullptr);
+  void propose_maintenance(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter);
   void run_deferred_vacuum(std::shared_ptr<SqlJob> job, command::Outcome&& outcome);
   void propose_alone(const pb::Proposal& proposal);
 

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/log.h"
 #include "executor/settings.h"
 #include "executor/supervised_run.h"
 #include "sql/edition.h"
@@ -73,6 +74,16 @@ void Store::expect_replayed_rowids() {
 }
 
 bool Store::has_row_locks() const { return executor::row_locks(settings()); }
+
+// It gives up before the gate could roll back a transaction with row locks. The keeper tries again a minute later.
+void Store::propose_maintenance(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter) {
+  if (!has_row_locks()) return propose_anything(proposal, std::move(waiter));
+  const auto brief = std::min<std::chrono::nanoseconds>(options_.transactions.turn / 4, std::chrono::seconds(1));
+  const transaction::Transactions::Stats open = transactions_->stats();
+  if (open.gate.sharers != 0 && open.oldest > brief)
+    return log::debug("store", "postponed automatic maintenance, because a transaction with row locks is open");
+  propose_anything(proposal, std::move(waiter), [this, until = clock_.now() + brief] { return clock_.now() >= until; });
+}
 
 // The name of a PRAGMA that SQLite would ignore under the present feature version, or null.
 const char* Store::unsupported_setting(const pb::Request& request) const {

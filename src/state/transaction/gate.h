@@ -121,8 +121,6 @@ class Gate {
   // If it would wait only for sharers and could be one of them, `share` is called instead, unless that is null.
   void enter(const sql::TableUse& uses, const Mark& compiled, std::function<void(Pass)> entered,
              std::function<bool()> withdrawn = nullptr, const std::function<void()>& share = nullptr);
-  // What may change anything at all.
-  void enter_all(std::function<void(Pass)> entered) { enter(sql::TableUse::everything(), {}, std::move(entered)); }
 
   // ---- transactions
   // `lost`: the turn ended before end() or commit(); never called while the transaction only waits for it. May be null.

@@ -102,17 +102,8 @@ LockTable::Attempt LockTable::try_lock(Owner owner, Locks locks, Order order) {
 
 bool LockTable::is_available(Owner owner, const RowLock& lock, Order order) const {
   const std::lock_guard guard(mutex_);
-  bool is_own = false;
-  if (const auto found = holders_.find(lock.key); found != holders_.end()) {
-    for (const Holder& holder : found->second) {
-      if (holder.party->owner != owner && RowLock::conflict(holder.modes, lock.modes)) return false;
-      is_own = is_own || holder.party->owner == owner;
-    }
-  }
-  return is_own || order == Order::BeforeWaiters || std::ranges::none_of(queue_, [&lock](const auto& waiter) {
-           const auto wanted = waiter.second->wanted.find(lock.key);
-           return wanted != waiter.second->wanted.end() && RowLock::conflict(wanted->second, lock.modes);
-         });
+  const auto party = parties_.find(owner);
+  return party != parties_.end() && can_grant(party->second, missing(party->second, {&lock, 1}), order);
 }
 
 void LockTable::wait(Owner owner, Locks locks, Wait wait) {

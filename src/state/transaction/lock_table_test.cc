@@ -47,13 +47,13 @@ TEST_F(LockTableTest, LaterStatementsDoNotStarveOneThatWantsSeveralRows) {
   EXPECT_EQ(events_, "bc");
 }
 
-TEST_F(LockTableTest, ARowThatAWaiterWantsIsNotAvailableExceptToItsHolder) {
+TEST_F(LockTableTest, ARowThatAWaiterWantsIsAvailableOnlyToThoseThatItWaitsFor) {
   using enum LockTable::Order;
   ASSERT_TRUE(lock(a_, kRow1));
   wait(b_, {kRow1, kRow2});
   EXPECT_FALSE(table_.is_available(c_, kRow2, AfterWaiters));
   EXPECT_TRUE(table_.is_available(c_, kRow2, BeforeWaiters));
-  EXPECT_TRUE(table_.is_available(a_, kRow1, AfterWaiters));
+  EXPECT_TRUE(table_.is_available(a_, kRow2, AfterWaiters));
 }
 
 TEST_F(LockTableTest, AResumedRunKnowsTheCommitsSinceItBeganUpToALimit) {
