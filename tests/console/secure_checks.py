@@ -27,7 +27,9 @@ EXPORT_ORDERS = """return (async () => {
 @contextlib.contextmanager
 def secure_cluster(browser, size=3, *flags):
     with SecureCluster(size, flags) as cluster:
-        yield cluster.start()
+        cluster.start()
+        wait_for(lambda: any("cluster secret enabled" in n.log() for n in cluster.nodes), "the final key of sessions")
+        yield cluster
         browser.open("about:blank", "")
 
 
