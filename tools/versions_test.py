@@ -24,6 +24,7 @@ PLACES = {
     # The package can be installed as @libsql/client, so npm must accept it where 0.18 of that one is required.
     "clients/typescript/package.json": r'"version": "0\.18\.(\d+)"',
     "docs/develop/java.md": r"rqlitepp-[\w-]+:(\d+)\.0\.0",
+    "src/admin/connect/templates.h": r"rqlitepp-[\w-]+:(\d+)\.0\.0",
     "tests/clients/driver-java/pom.xml": JAR,
     "tests/clients/driver-spring/pom.xml": JAR,
     "tests/clients/driver-spring-jdbc/pom.xml": JAR,
