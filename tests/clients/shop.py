@@ -22,6 +22,7 @@ import django
 from django.conf import settings
 from django.db import DatabaseError, connections, models, transaction
 from django.db.models import Count, F, Sum
+from psycopg import IsolationLevel
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "bench"))
 from application_cluster import ApplicationCluster  # noqa: E402
@@ -50,6 +51,7 @@ class Mix:
     goals: tuple = (0, 0)  # the ratios to PostgreSQL in edition 2, and without its row locks
     has_slow_requests: bool = False
     outside_writers: int = 0
+    serial_workers: int = 0  # in `immediate`, or SERIALIZABLE on PostgreSQL
 
 
 MIXES = {
@@ -58,6 +60,7 @@ MIXES = {
     "writes": Mix("Only writes", 0, (0.8, 0.15)),
     "slow": Mix("Only writes, 1 % slow", has_slow_requests=True),
     "outside": Mix("Only writes, 1 % slow, 10 outside writes/s", has_slow_requests=True, outside_writers=10),
+    "serial": Mix("Only writes, 1 % slow, 2 serializable workers", has_slow_requests=True, serial_workers=2),
 }
 
 
@@ -160,10 +163,13 @@ class Outcome:
     rate: float = 0
     written: Counter = field(default_factory=Counter)
     errors: Counter = field(default_factory=Counter)
+    serial: Counter = field(default_factory=Counter)  # the requests of serial workers, by whether they succeeded
     leader_cpu_ms: float = 0  # per request; only of a whole run
 
     def __add__(self, other):
-        return Outcome(self.rate + other.rate, self.written + other.written, self.errors + other.errors)
+        return Outcome(
+            self.rate + other.rate, self.written + other.written, self.errors + other.errors, self.serial + other.serial
+        )
 
 
 def pause(execute, sql, *arguments):
@@ -175,6 +181,9 @@ def pause(execute, sql, *arguments):
 def work(db, mix, seed, start, options):
     dice, outcome, end = random.Random(seed), Outcome(), start + options.seconds
     numbers = itertools.count(seed * SLOW_EVERY // WORKERS)  # random slow requests would need much longer runs
+    if is_serial := seed % WORKERS < mix.serial_workers:
+        mode = {"transaction_mode": "immediate"} if db == OURS else {"isolation_level": IsolationLevel.SERIALIZABLE}
+        connections[db].settings_dict["OPTIONS"].update(mode)
     with contextlib.closing(connections[db]), connections[db].execute_wrapper(pause):
         while time.monotonic() < end:
             request = browse if dice.random() < mix.reads else dice.choice(WRITES)
@@ -187,7 +196,9 @@ def work(db, mix, seed, start, options):
                         time.sleep(PAUSE_SECONDS)
             except DatabaseError as error:
                 outcome.errors[f"{request.__name__}: {error}"] += 1
+                outcome.serial[False] += is_serial
             else:
+                outcome.serial[True] += is_serial
                 outcome.written.update(written)
                 outcome.rate += (start <= time.monotonic() < end) / options.seconds
     return outcome
@@ -267,6 +278,8 @@ def report(mix, runs):
         cpu = statistics.median(run[system].leader_cpu_ms for run in runs)
         are_met &= (is_met := not goal or ratio >= goal and not failed)
         cells = [mix.title, system, f"{rates[system]:.0f}/s", str(failed), cpu and f"{cpu:.2f} ms", f"{ratio:.3f}"]
+        if serial := sum((run[system].serial for run in runs), Counter()):
+            cells[3] += f", and {serial[False]} of these among {serial.total()} serial"
         cells.append(goal and f"{goal}: {'met' if is_met else 'missed'}")
         print("|", " | ".join(cell or "" for cell in cells), "|", flush=True)
     return are_met

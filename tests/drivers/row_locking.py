@@ -23,15 +23,15 @@ def outcome(connection, sql):
 class Database(Cluster):
     """A running cluster with row locks."""
 
-    def __init__(self, size, flags=()):
+    def __init__(self, size, flags=(), edition=1):
         super().__init__(size, [*PATIENT, *flags])
-        self.connections, self.waiting = {}, {}
+        self.connections, self.waiting, self.edition = {}, {}, edition
 
     def __enter__(self):
         with contextlib.ExitStack() as on_error:
             on_error.push(self)
             self.node = self.start().leader()
-            self.node.execute("PRAGMA row_locks=ON")
+            self.node.execute("PRAGMA row_locks=ON" if self.edition == 1 else f"PRAGMA edition={self.edition}")
             on_error.pop_all()
         return self
 

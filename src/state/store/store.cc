@@ -169,6 +169,7 @@ class Store::GateLog final : public transaction::Gate::Log {
   void newest(std::function<void(Index)> told) override {
     store_.replica_->fresh_view([told = std::move(told)](const replica::View& view) { told(view.last_index); });
   }
+  bool has_table_locks() const override { return executor::edition(store_.settings()) >= 2; }
 
  private:
   Store& store_;
@@ -821,10 +822,9 @@ void Store::wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse
   auto entered = [this, job, asked](transaction::Gate::Pass pass) {
     if (job->end_lock_wait(std::move(pass))) hand_over(job, clock_.now() - asked);
   };
-  const auto share = [&] { write_with_row_locks(job, uses, compiled); };
-  gate_.enter(
-      uses, compiled, std::move(entered), [&job = *job] { return job.why_withdrawn().has_value(); },
-      may_share ? std::function<void()>(std::cref(share)) : nullptr);
+  std::function<void()> share;
+  if (may_share && has_row_locks()) share = [=, this] { write_with_row_locks(job, uses, compiled); };
+  gate_.enter(uses, compiled, std::move(entered), [&job = *job] { return job.why_withdrawn().has_value(); }, share);
 }
 
 // The time that it was held back at the gate doesn't count as time in the queue.

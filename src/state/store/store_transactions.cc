@@ -65,7 +65,7 @@ void Store::expect_replay(std::chrono::nanoseconds time) {
   const std::chrono::milliseconds extension_max = std::chrono::seconds(has_row_locks() ? 3 : 0);
   // All clients reconnect at once, and no replay may get through until their TLS handshakes are done.
   const auto handshakes = std::min(executor_->open_transactions() * kTimeToReconnect, extension_max);
-  gate_.reserve(time + handshakes, extension_max - handshakes);
+  gate_.reserve(time + handshakes, extension_max - handshakes, /*for_sharers=*/handshakes.count() != 0);
 }
 
 void Store::expect_replayed_rowids() {

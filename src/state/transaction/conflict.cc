@@ -19,6 +19,11 @@ Error conflict(const std::string& cause) {
               "conflict"};
 }
 
+Error retryable(const std::string& cause) {
+  return {Errc::TransactionConflict, "database is locked (SQLITE_BUSY_SNAPSHOT): " + cause +
+                                         "; this transaction was rolled back, and can be retried"};
+}
+
 // Does not cut a UTF-8 character.
 std::string shown_part(std::string_view sql) {
   if (sql.size() <= kShownSqlBytes) return std::string(sql);
@@ -39,10 +44,21 @@ Error validation_timeout(std::chrono::nanoseconds limit) {
 }
 
 Error deadlock(std::string_view sql, std::string_view other_sql) {
-  return {Errc::TransactionConflict, "database is locked (SQLITE_BUSY_SNAPSHOT): deadlock detected between \"" +
-                                         sql::without_values(sql, kShownSqlBytes) + "\" and another transaction's \"" +
-                                         sql::without_values(other_sql, kShownSqlBytes) +
-                                         "\"; this transaction was rolled back, and can be retried"};
+  return retryable("deadlock detected between \"" + sql::without_values(sql, kShownSqlBytes) +
+                   "\" and another transaction's \"" + sql::without_values(other_sql, kShownSqlBytes) + "\"");
+}
+
+Error changed_after_giving_way() {
+  return retryable("while it waited for a table, another write changed the result of an earlier statement");
+}
+
+Error table_timeout(std::chrono::nanoseconds limit) {
+  return retryable("timed out waiting for a table that a transaction with row locks uses (the limit is " +
+                   go_duration_text(limit) + "; PRAGMA busy_timeout raises it)");
+}
+
+Error displaced() {
+  return retryable("it was idle beyond -tx-turn-timeout while a statement that cannot use row locks waited for it");
 }
 
 Error leader_changed() {

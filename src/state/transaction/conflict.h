@@ -1,4 +1,4 @@
-// The errors of a concurrent transaction that cannot be committed as its client saw it. Pure.
+// The errors of a transaction that cannot be committed as its client saw it. Pure.
 #pragma once
 
 #include <chrono>
@@ -17,5 +17,10 @@ Error validation_timeout(std::chrono::nanoseconds limit);
 inline constexpr std::size_t kDeadlockSqlBytes = 4096;  // it needs no more of a statement
 Error deadlock(std::string_view sql, std::string_view other_sql);
 Error leader_changed();
+
+// Of table locks. These also have the code Errc::TransactionConflict.
+Error changed_after_giving_way();
+Error table_timeout(std::chrono::nanoseconds limit);
+Error displaced();  // by the exclusive lock
 
 }  // namespace rq::transaction

@@ -1,8 +1,8 @@
 // Invariants, all under State::mutex
-//   1. kTaken is set exactly while there is a `holder` or a sharer. Only a reservation can be beside sharers.
-//   2. What the holder holds meets no write under way that entered after hold() was called.
-//   3. Nobody is held back, and no transaction waits for the turn, while nobody has it.
-//   4. While `reserved_until` is set, the holder is a party without a Turn.
+//   1. kTaken is set exactly while there is a `holder`, a sharer or a reservation.
+//   2. What the holder holds meets no write under way that entered after its tables were granted.
+//   3. Nobody is held back, and no transaction waits for the turn, while kTaken is not set.
+//   4. The holder's Party::locked conflicts with that of no sharer. While it has all tables, there is no sharer.
 #include "transaction/gate.h"
 
 #include <algorithm>
@@ -13,6 +13,7 @@
 
 #include "base/assert.h"
 #include "base/go_text.h"
+#include "transaction/conflict.h"
 
 namespace rq::transaction {
 namespace {
@@ -22,6 +23,12 @@ constexpr auto kLookAgain = std::chrono::milliseconds(10);         // whether an
 constexpr std::size_t kTablesMax = 4096;                           // whose last write is known
 constexpr std::size_t kSharingWritesMax = 256;                     // more are faster if they wait and commit together
 constexpr auto kLookAtSharers = std::chrono::milliseconds(100);
+// After so long, a wait for tables may be a deadlock that includes row locks, which the gate does not see.
+constexpr auto kDeadlockTime = std::chrono::seconds(1);
+
+bool conflict(const sql::TableUse& one, const sql::TableUse& other) {
+  return one.written.meets(other.used) || other.written.meets(one.used);
+}
 
 Error held_too_long(const Gate::Limits& limits, std::size_t held_back) {
   return {Errc::Timeout,
@@ -41,6 +48,15 @@ struct HeldBack {
   Gate::Mark compiled;
   std::function<void(Gate::Pass)> entered;
   std::function<bool()> withdrawn;  // may be null
+  std::function<void()> share;      // null unless it may still become a sharer
+};
+
+// The holder's wait for the tables of sharers.
+struct TableWait {
+  SteadyTime since, until;
+  std::optional<SteadyTime> priority_until = {};  // while it is set, later sharers wait behind the holder
+  std::chrono::nanoseconds next_priority = kLookAtSharers;
+  bool gave_way = false;
 };
 
 struct UnderWay {
@@ -55,14 +71,18 @@ struct Party {  // a transaction that wants or has the turn
   SteadyTime until;  // Waits: then it is refused, by State::idle_time()
   Gate::Wait wait;
   Gate::Turn::Activity activity = Gate::Turn::Activity::Idle;
-  sql::TableUse held;
+  sql::TableUse held;            // against plain writes
+  sql::TableUse locked;          // between the holder and the sharers
+  bool has_table_locks = false;  // otherwise it can be the holder only without sharers
   int moves = 0;
   struct Hold {  // asked, not answered yet
     std::optional<Gate::Mark> view;
     std::function<void(const Result<Gate::View>&)> told;
-    std::size_t in_the_way = 0;  // named writes under way to what is held
-    bool moves = false;          // whatever was written
-    sql::TableSet tables = {};   // of a sharer: those of this statement
+    std::size_t in_the_way = 0;                // named writes under way to what is held
+    bool moves = false;                        // whatever was written
+    sql::TableSet tables = {};                 // of a sharer: those of this statement
+    std::optional<sql::TableUse> wanted = {};  // until it is granted; the holder's includes `locked`
+    TableWait wait = {};
   };
   std::optional<Hold> hold;
   // Of a sharer.
@@ -70,8 +90,18 @@ struct Party {  // a transaction that wants or has the turn
   std::function<void(bool)> released = nullptr;
   std::function<bool()> withdrawn = nullptr;
   bool is_exclusive = false, is_replaying = false;
+  bool is_slow = false;              // it has outlasted the holder's priority
   std::chrono::nanoseconds idle{0};  // before `idle_since`
   std::optional<SteadyTime> idle_since = {};
+
+  bool wants_tables() const { return hold && hold->wanted; }
+  // Of one that is no sharer.
+  bool excludes_sharers() const { return !has_table_locks || (wants_tables() ? *hold->wanted : locked).used.is_all(); }
+  bool waits_for(const Party& sharer) const {
+    return wants_tables() && (excludes_sharers() || conflict(*hold->wanted, sharer.locked));
+  }
+  bool blocks(const Party& sharer) const { return sharer.wants_tables() && conflict(locked, *sharer.hold->wanted); }
+  bool must_see(const UnderWay& write) const { return write.written.meets(write.released ? locked.used : held.used); }
 };
 
 }  // namespace
@@ -95,6 +125,7 @@ struct Gate::State {
   std::set<std::pair<SteadyTime, std::uint64_t>> expiries;  // Party::until of those in the queue
   std::optional<SteadyTime> reserved_until;
   SteadyTime reservation_limit;
+  bool reserved_for_sharers = false;
   std::deque<std::uint64_t> queue;
   std::deque<HeldBack> held_back;
 
@@ -121,6 +152,7 @@ struct Gate::State {
     const auto found = parties.find(id);
     return found == parties.end() ? nullptr : &found->second;
   }
+  const Party* party(std::uint64_t id) const { return id == 0 ? nullptr : &parties.at(id); }
   Party& dequeue(std::uint64_t id) {
     queue.erase(std::ranges::find(queue, id));
     Party& party = parties.at(id);
@@ -131,7 +163,8 @@ struct Gate::State {
   SteadyTime idle_time() const { return (paused_at ? *paused_at : clock.now()) - paused_for; }
   void pause_or_resume() {
     const Party* const party = this->party(holder);
-    const bool pauses = party != nullptr ? party->activity >= Turn::Activity::Working || party->hold : !sharers.empty();
+    const bool pauses = party != nullptr ? party->activity >= Turn::Activity::Working || party->hold
+                                         : !sharers.empty() && !reserved_until;
     if (pauses && !paused_at) paused_at = clock.now();
     if (!pauses && paused_at) paused_for += clock.now() - *std::exchange(paused_at, std::nullopt);
   }
@@ -140,19 +173,40 @@ struct Gate::State {
     if (!paused_at) return time + paused_for;
     return clock.now() + std::max<std::chrono::nanoseconds>(time - idle_time(), kLookAgain);
   }
-  bool anybody_waits() const { return !queue.empty() || !held_back.empty(); }
-  bool anybody_waits_for_sharers() const {
+  bool anybody_waits() const {
+    const Party* const party = this->party(holder);
+    const auto is_blocked = [party](const Party* sharer) { return party->blocks(*sharer); };
+    return !queue.empty() || !held_back.empty() || (party != nullptr && std::ranges::any_of(sharers, is_blocked));
+  }
+  bool holder_wants_tables() const { return holder != 0 && parties.at(holder).wants_tables(); }
+  bool holder_excludes_sharers() const { return holder != 0 && parties.at(holder).excludes_sharers(); }
+  bool anybody_may_wait_for_sharers() const {
     return !sharers.empty() && !reserved_until &&
-           (anybody_waits() || (sharers.size() > 1 && std::ranges::any_of(sharers, &Party::is_exclusive)));
+           (anybody_waits() || holder_wants_tables() ||
+            (sharers.size() > 1 && std::ranges::any_of(sharers, &Party::is_exclusive)));
+  }
+  bool turn_waits_for_all_sharers() const {
+    return holder_excludes_sharers() || std::ranges::any_of(queue, [this](std::uint64_t id) {
+             const Party& party = parties.at(id);
+             return party.shares == Sharer::No && party.excludes_sharers();
+           });
+  }
+  bool write_waits_for_sharers() const {
+    const auto waits = [this](const HeldBack& one) { return !one.share && sharers_hold(one.written); };
+    return !sharers.empty() && std::ranges::any_of(held_back, waits);
+  }
+  bool sharers_hold(const sql::TableSet& tables) const {
+    return std::ranges::any_of(sharers, [&tables](const Party* party) { return tables.meets(party->held.used); });
   }
   bool is_held(const sql::TableSet& tables) const {
-    const auto holds = [&tables](const Party* party) { return tables.meets(party->held.used); };
-    return (holder != 0 && holds(&parties.at(holder))) || std::ranges::any_of(sharers, holds);
+    if (reserved_until) return !tables.empty();
+    return (holder != 0 && tables.meets(parties.at(holder).held.used)) || sharers_hold(tables);
   }
   // Writes must not keep each other from committing in groups after the transactions have gone.
-  bool admits_sharing_write() const {
+  std::size_t room_for_sharing_writes() const {
     const auto writes = static_cast<std::size_t>(std::ranges::count(sharers, Sharer::Write, &Party::shares));
-    return holder == 0 && !anybody_waits() && writes < std::min(sharers.size(), kSharingWritesMax);
+    if (writes == sharers.size() || turn_waits_for_all_sharers() || write_waits_for_sharers()) return 0;
+    return kSharingWritesMax - std::min(writes, kSharingWritesMax);
   }
 
   std::uint64_t name(sql::TableSet&& tables, std::function<void(bool)> released = nullptr) {
@@ -181,17 +235,17 @@ struct Gate::State {
     written.clear();
     all_written = left;
   }
-  std::size_t count_in_the_way(const sql::TableSet& tables) const {
+  std::size_t count_in_the_way(const Party& party) const {
     return static_cast<std::size_t>(
-        std::ranges::count_if(under_way, [&](const auto& one) { return one.second.written.meets(tables); }));
+        std::ranges::count_if(under_way, [&](const auto& one) { return party.must_see(one.second); }));
   }
   SteadyTime next_deadline() const {
     SteadyTime next = SteadyTime::max();
     if (!expiries.empty() && expiries.begin()->first != SteadyTime::max()) next = earliest(expiries.begin()->first);
-    if (anybody_waits_for_sharers()) next = std::min(next, clock.now() + kLookAtSharers);
+    if (anybody_may_wait_for_sharers()) next = std::min(next, clock.now() + kLookAtSharers);
     if (!sharers.empty() && (!open.empty() || awaits_term_start)) next = std::min(next, clock.now() + kLookAgain);
+    if (reserved_until) next = std::min(next, *reserved_until);
     if (holder == 0) return next;
-    if (reserved_until) return std::min(next, *reserved_until);
     const Party& party = parties.at(holder);
     if (party.at == Party::At::Has && anybody_waits()) next = std::min(next, earliest(held_since + limits.turn));
     if (party.hold && (!open.empty() || awaits_term_start)) next = std::min(next, clock.now() + kLookAgain);
@@ -200,13 +254,14 @@ struct Gate::State {
 
   void leave(std::uint64_t number, Calls& calls) {  // a named one
     const auto found = under_way.find(number);
+    Party* const party = this->party(holder);
+    if (party != nullptr && party->hold && !party->hold->wanted && party->must_see(found->second))
+      --party->hold->in_the_way;
     const sql::TableSet written_by = std::move(found->second.written);
     if (found->second.released) calls.push_back(std::bind_front(std::move(found->second.released), true));
     under_way.erase(found);
     if (written_by.is_all()) --all_under_way;
     note_written(written_by);
-    Party* const party = this->party(holder);
-    if (party != nullptr && party->hold && written_by.meets(party->held.used)) --party->hold->in_the_way;
   }
   // Those that were open and are over by now. The value: how many of them were only counted.
   std::uint64_t end_open(Index applied, Calls& calls) {
@@ -219,6 +274,10 @@ struct Gate::State {
     return counted;
   }
 
+  void grant_tables(Gate& gate, Calls& calls);
+  void give_way(Gate& gate, Party& party, Calls& calls);
+  void update_priority(Party& party);
+  bool grant_tables_to_sharer(Party& sharer) const;
   void settle_hold(std::uint64_t counted, const Log& log, Calls& calls);
   void settle_shared_holds(std::uint64_t counted, const Log& log, Calls& calls);
   bool is_old(const std::optional<Mark>& view, const sql::TableSet& tables, std::uint64_t counted, Index start) const {
@@ -231,25 +290,79 @@ struct Gate::State {
   void end_overdue(Gate& gate, Calls& calls);
   void lose(Gate& gate, Party& party, const Error& why, Calls& calls);
   void pass_on(Gate& gate, Calls& calls);
+  void pass_writes(Gate& gate, Calls& calls);
+  void give_turns(Gate& gate, Calls& calls);
   void give_turn(std::uint64_t id, Calls& calls);
-  void end_reservation() {
-    if (std::exchange(reserved_until, std::nullopt)) parties.erase(holder);
-  }
 };
+
+// The holder gets all its tables at once.
+void Gate::State::grant_tables(Gate& gate, Calls& calls) {
+  if (!holder_wants_tables()) return;
+  Party& party = parties.at(holder);
+  if (reserved_until && !party.is_replaying) return;
+  Party::Hold& hold = *party.hold;
+  if (std::ranges::none_of(sharers, [&party](const Party* sharer) { return party.waits_for(*sharer); })) {
+    party.locked = *std::exchange(hold.wanted, std::nullopt);
+    party.held.add(party.locked);
+    hold.in_the_way = count_in_the_way(party);
+  } else if (clock.now() >= hold.wait.until) {
+    lose(gate, party, table_timeout(party.wait.limit), calls);
+  } else {
+    give_way(gate, party, calls);
+    update_priority(party);
+  }
+}
+
+// Every deadlock with the holder includes a sharer that waits for its tables, so this ends them all.
+void Gate::State::give_way(Gate& gate, Party& party, Calls& calls) {
+  const bool is_long = clock.now() - party.hold->wait.since >= kDeadlockTime;
+  const auto is_stuck = [&](const Party* one) { return party.blocks(*one) && (is_long || party.waits_for(*one)); };
+  const auto is_delayed = [&](const HeldBack& one) { return one.written.meets(party.held.used); };
+  if (std::ranges::none_of(sharers, is_stuck) && !(is_long && std::ranges::any_of(held_back, is_delayed))) return;
+  party.held = party.locked = {};
+  party.hold->wait.gave_way = true;
+  ++stats.ways_given;
+  pass_on(gate, calls);
+}
+
+// Priority keeps short sharers from starving the holder. Behind a slow one it would only delay them, so it is
+// suspended until that one has ended, and then lasts twice as long.
+void Gate::State::update_priority(Party& party) {
+  TableWait& wait = party.hold->wait;
+  if (wait.priority_until && clock.now() >= *wait.priority_until) {
+    wait.priority_until.reset();
+    for (Party* const sharer : sharers) sharer->is_slow = party.waits_for(*sharer);
+  } else if (!wait.priority_until && std::ranges::none_of(sharers, &Party::is_slow)) {
+    wait.priority_until = clock.now() + wait.next_priority;
+    wait.next_priority *= 2;
+  }
+}
+
+bool Gate::State::grant_tables_to_sharer(Party& sharer) const {
+  if (!sharer.wants_tables()) return true;
+  if (const Party* const party = this->party(holder)) {
+    const bool is_behind = party->wants_tables() && party->hold->wait.priority_until && !party->waits_for(sharer) &&
+                           conflict(*party->hold->wanted, *sharer.hold->wanted);
+    if (is_behind || party->blocks(sharer)) return false;
+  }
+  sharer.locked.add(*std::exchange(sharer.hold->wanted, std::nullopt));
+  return true;
+}
 
 // The holder's question is answered when nothing is under way to what it holds.
 void Gate::State::settle_hold(std::uint64_t counted, const Log& log, Calls& calls) {
   Party* const party = this->party(holder);
-  if (party == nullptr || !party->hold) return;
+  if (party == nullptr || !party->hold || party->hold->wanted) return;
   Party::Hold& hold = *party->hold;
   const Index term_start = log.term_start();
   awaits_term_start = log.applied() < term_start;
   if ((counted & kUnderWay) != 0 || hold.in_the_way > 0 || awaits_term_start) return;
-  const View view = hold.moves || is_old(hold.view, party->held.used, counted, term_start) ? View::Move : View::Good;
-  if (view == View::Move && hold.view && !hold.moves && ++party->moves == kMovesMax) {
+  const bool moves = hold.moves || is_old(hold.view, party->locked.used, counted, term_start);
+  const View view = !moves ? View::Good : hold.wait.gave_way ? View::MoveAfterGivingWay : View::Move;
+  if (moves && hold.view && !hold.moves && ++party->moves == kMovesMax) {
     hold.moves = true;
     party->held.used.add_all();
-    hold.in_the_way = count_in_the_way(party->held.used);
+    hold.in_the_way = count_in_the_way(*party);
     if (hold.in_the_way > 0) return;
   }
   calls.push_back([told = std::move(hold.told), view] { told(view); });
@@ -259,7 +372,7 @@ void Gate::State::settle_hold(std::uint64_t counted, const Log& log, Calls& call
 // The commits of other sharers are not in the way, because row locks cover them.
 void Gate::State::settle_shared_holds(std::uint64_t counted, const Log& log, Calls& calls) {
   for (Party* const party : sharers) {
-    if (!party->hold || (reserved_until && !party->is_replaying)) continue;
+    if (!party->hold || (reserved_until && !party->is_replaying) || !grant_tables_to_sharer(*party)) continue;
     Party::Hold& hold = *party->hold;
     const Index term_start = log.term_start();
     awaits_term_start = log.applied() < term_start;
@@ -276,19 +389,17 @@ void Gate::State::settle_shared_holds(std::uint64_t counted, const Log& log, Cal
 }
 
 void Gate::State::end_idle_sharers(Gate& gate, Calls& calls) {
-  if (holder == 0 && !sharers.empty()) pass_on(gate, calls);  // whoever was first may have given up
-  if (!anybody_waits_for_sharers()) return;
+  pass_on(gate, calls);  // whoever was first may have given up
+  if (!anybody_may_wait_for_sharers()) return;
   const SteadyTime now = clock.now();
-  const auto wants_turn = [this](std::uint64_t id) { return parties.at(id).shares == Sharer::No; };
-  const bool all_must_end =
-      std::ranges::any_of(queue, wants_turn) || std::ranges::any_of(sharers, &Party::is_exclusive);
+  const bool all_must_end = turn_waits_for_all_sharers() || std::ranges::any_of(sharers, &Party::is_exclusive);
   for (Party* const party : std::vector(sharers)) {
     const auto waits_for_it = [party](const HeldBack& one) { return one.written.meets(party->held.used); };
     if (!all_must_end && std::ranges::none_of(held_back, waits_for_it)) continue;
     const bool is_overdue = party->idle_since && party->idle + (now - *party->idle_since) >= limits.turn;
     if (party->at != Party::At::Has || !(is_overdue || held_back.size() > limits.held_back_max)) continue;
     ++stats.turns_lost;
-    lose(gate, *party, held_too_long(limits, held_back.size()), calls);
+    lose(gate, *party, party->has_table_locks ? displaced() : held_too_long(limits, held_back.size()), calls);
   }
 }
 
@@ -307,12 +418,16 @@ void Gate::State::end_withdrawn_sharers(Gate& gate, Calls& calls) {
 
 // First the holder: those who have waited as long as its turn may have theirs now.
 void Gate::State::end_overdue(Gate& gate, Calls& calls) {
-  if (reserved_until && clock.now() >= *reserved_until) pass_on(gate, calls);
+  if (reserved_until && (clock.now() >= *reserved_until || held_back.size() > limits.held_back_max)) {
+    reserved_until.reset();
+    pass_on(gate, calls);
+  }
   const SteadyTime now = idle_time();
   if (holder != 0 && anybody_waits() && parties.at(holder).at == Party::At::Has &&
       ((!paused_at && now - held_since >= limits.turn) || held_back.size() > limits.held_back_max)) {
     if (Party& party = parties.at(holder); party.activity == Turn::Activity::Yielding) {
       party.at = Party::At::Yielded;
+      holder = 0;
       pass_on(gate, calls);
     } else {
       ++stats.turns_lost;
@@ -344,25 +459,48 @@ void Gate::State::lose(Gate& gate, Party& party, const Error& why, Calls& calls)
   party.hold.reset();
   if (party.lost) calls.push_back([lost = std::move(party.lost), why] { lost(why); });
   if (party.released) calls.push_back(std::bind_front(std::exchange(party.released, nullptr), false));
-  if (std::erase(sharers, &party) == 0 || !reserved_until) pass_on(gate, calls);
+  if (std::erase(sharers, &party) == 0) holder = 0;
+  pass_on(gate, calls);
 }
 
-// A turn or a share is over: first the writes that it held back, then the next transactions.
+// Tables have become free: first the writes that were held back, then the next transactions.
 void Gate::State::pass_on(Gate& gate, Calls& calls) {
-  end_reservation();
-  holder = 0;
+  if (!reserved_until) pass_writes(gate, calls);
+  give_turns(gate, calls);
+}
+
+void Gate::State::pass_writes(Gate& gate, Calls& calls) {
   drop_withdrawn(calls);
+  if (held_back.empty()) return;
+  std::size_t room = room_for_sharing_writes();
   for (HeldBack& one : held_back) {
     doubt(one.written, one.compiled);
-    if (is_held(one.written)) continue;
-    auto pass = std::make_shared<Pass>(Pass(&gate, name(std::move(one.written))));
-    calls.push_back([entered = std::exchange(one.entered, nullptr), pass] { entered(std::move(*pass)); });
+    if (!is_held(one.written)) {
+      auto pass = std::make_shared<Pass>(Pass(&gate, name(std::move(one.written))));
+      calls.push_back([entered = std::exchange(one.entered, nullptr), pass] { entered(std::move(*pass)); });
+    } else if (one.share && sharers_hold(one.written)) {
+      std::function<void()> share = std::exchange(one.share, nullptr);
+      if (room == 0) continue;
+      --room;
+      calls.push_back([share = std::move(share), unused = std::exchange(one.entered, nullptr)] { share(); });
+    }
   }
   std::erase_if(held_back, [](const HeldBack& one) { return !one.entered; });
-  while (!queue.empty() && holder == 0 && held_back.empty() &&
-         (sharers.empty() || parties.at(queue.front()).shares != Sharer::No)) {
-    give_turn(queue.front(), calls);
-    dequeue(queue.front());
+}
+
+// In order, except that sharers pass those who wait only for the holder.
+void Gate::State::give_turns(Gate& gate, Calls& calls) {
+  if (reserved_until || write_waits_for_sharers()) return;
+  for (std::size_t next = 0; next < queue.size() && !holder_excludes_sharers();) {
+    const std::uint64_t id = queue[next];
+    const Party& party = parties.at(id);
+    if (party.shares == Sharer::No && party.excludes_sharers() && (holder != 0 || !sharers.empty())) break;
+    if (party.shares == Sharer::No && holder != 0) {
+      ++next;
+    } else {
+      give_turn(id, calls);
+      dequeue(id);
+    }
   }
   if (holder == 0 && sharers.empty()) gate.counted_.fetch_and(~kTaken);
 }
@@ -370,7 +508,7 @@ void Gate::State::pass_on(Gate& gate, Calls& calls) {
 void Gate::State::give_turn(std::uint64_t id, Calls& calls) {
   Party& party = parties.at(id);
   party.shares == Sharer::No ? void(holder = id) : sharers.push_back(&party);
-  held_since = idle_time();
+  if (holder == id || holder == 0) held_since = idle_time();
   party.at = Party::At::Has;
   calls.push_back([taken = std::move(party.taken)] { taken({}); });
 }
@@ -390,6 +528,7 @@ void Gate::with_state(Change&& change) {
     const SteadyTime before = state_->next_deadline();
     change(*state_, calls);
     if (!state_->open.empty()) counted_.fetch_sub(state_->end_open(log_.applied(), calls));
+    state_->grant_tables(*this, calls);
     state_->settle_hold(counted_.load(), log_, calls);
     state_->settle_shared_holds(counted_.load(), log_, calls);
     state_->pause_or_resume();
@@ -426,8 +565,10 @@ void Gate::enter(const sql::TableUse& uses, const Mark& compiled, std::function<
     sql::TableSet written = uses.written;
     state.doubt(written, compiled);
     if (state.is_held(written)) {
-      if (share && state.admits_sharing_write()) return calls.push_back(share);
-      state.held_back.push_back({uses.written, compiled, std::move(entered), std::move(withdrawn)});
+      const bool meets_sharers = !state.reserved_until && state.sharers_hold(written);
+      if (share && meets_sharers && state.room_for_sharing_writes() != 0) return calls.push_back(share);
+      state.held_back.push_back(
+          {std::move(written), compiled, std::move(entered), std::move(withdrawn), meets_sharers ? nullptr : share});
       ++state.stats.held_back_ever;
       return state.end_overdue(*this, calls);
     }
@@ -487,15 +628,14 @@ void Gate::end_all(const Error& why) {
     if (state.holder != 0) holders.push_back(state.party(state.holder));
     for (Party* const party : holders)
       if (party->at == Party::At::Has) state.lose(*this, *party, why, calls);
+    if (std::exchange(state.reserved_until, std::nullopt)) state.pass_on(*this, calls);
   });
 }
 
-void Gate::reserve(std::chrono::nanoseconds time, std::chrono::nanoseconds extension_max) {
+void Gate::reserve(std::chrono::nanoseconds time, std::chrono::nanoseconds extension_max, bool for_sharers) {
   with_state([&](State& state, Calls&) {
-    if (state.holder != 0 || !state.sharers.empty()) return;
-    counted_.fetch_or(kTaken);
-    state.holder = ++state.newest_id;
-    state.parties[state.holder] = {.at = Party::At::Has, .held = sql::TableUse::everything()};
+    if ((counted_.fetch_or(kTaken) & kTaken) != 0) return;
+    state.reserved_for_sharers = for_sharers;
     state.held_since = state.idle_time();
     state.reserved_until = state.clock.now() + time;
     state.reservation_limit = *state.reserved_until + extension_max;
@@ -531,9 +671,10 @@ void Gate::tick() {
 Gate::Stats Gate::stats() const {
   const std::lock_guard lock(state_->mutex);
   Stats stats = state_->stats;
-  stats.taken = state_->holder != 0;
+  stats.taken = state_->holder != 0 || state_->reserved_until;
   stats.sharers = state_->sharers.size();
-  stats.waiting_turns = state_->queue.size();
+  stats.waiting_turns = state_->queue.size() + (state_->holder_wants_tables() ? 1 : 0) +
+                        static_cast<std::size_t>(std::ranges::count_if(state_->sharers, &Party::wants_tables));
   stats.held_back = state_->held_back.size();
   return stats;
 }
@@ -598,31 +739,37 @@ void Gate::Turn::take_reserved(std::function<void(const Result<>&)> told, Wait w
 }
 
 void Gate::Turn::queue_up(Place place, Wait wait, std::function<void(const Result<>&)> told) {
+  const bool has_table_locks = gate_.log_.has_table_locks();
   gate_.with_state([&](State& state, Calls& calls) {
     Party& party = state.parties.at(id_);
     if (party.at == Party::At::Over) return calls.push_back([told = std::move(told)] { told(fail(Errc::Canceled)); });
     RQ_ASSERT(party.at == Party::At::Idle);
     party.at = Party::At::Waits;
     party.taken = std::move(told);
-    const bool uses_reservation = place == Place::Reserved && state.reserved_until;
-    if (uses_reservation && party.shares != Sharer::No) return state.give_turn(id_, calls);
-    if (uses_reservation && state.sharers.empty()) {
-      state.end_reservation();
-      party.held.used.add_all();
-      return state.give_turn(id_, calls);
+    party.has_table_locks = has_table_locks && !party.is_exclusive;
+    party.wait = {std::max(wait.limit, state.limits.wait), wait.per_holder || place == Place::First};
+    if (place == Place::Reserved && state.reserved_until) {
+      if (party.shares != Sharer::No ? !state.holder_excludes_sharers()
+                                     : state.holder == 0 && party.has_table_locks && state.reserved_for_sharers)
+        return state.give_turn(id_, calls);
+      if (party.shares == Sharer::No && state.holder == 0 && (party.has_table_locks || state.sharers.empty())) {
+        state.reserved_until.reset();
+        party.held.used.add_all();
+        state.give_turn(id_, calls);
+        return state.give_turns(gate_, calls);
+      }
     }
-    party.wait = {std::max(wait.limit, state.limits.wait), wait.per_holder};
     party.until = place == Place::First ? SteadyTime::max() : state.idle_time() + party.wait.limit;
     state.expiries.emplace(party.until, id_);
     state.queue.insert(place == Place::First ? state.queue.begin() : state.queue.end(), id_);
-    if (state.holder != 0) return state.end_overdue(gate_, calls);
     gate_.counted_.fetch_or(kTaken);
-    state.pass_on(gate_, calls);
+    if (state.holder != 0 || state.reserved_until) state.end_overdue(gate_, calls);
+    if (state.holder == 0 || party.shares != Sharer::No) state.give_turns(gate_, calls);
   });
 }
 
 void Gate::Turn::hold(const sql::TableUse& uses, const std::optional<Mark>& view,
-                      std::function<void(const Result<View>&)> told) {
+                      std::function<void(const Result<View>&)> told, bool has_locking_clause) {
   gate_.with_state([&](State& state, Calls& calls) {
     Party& party = state.parties.at(id_);
     if (party.at != Party::At::Has) {
@@ -631,12 +778,23 @@ void Gate::Turn::hold(const sql::TableUse& uses, const std::optional<Mark>& view
       return;
     }
     RQ_ASSERT(!party.hold);
+    Party::Hold& hold = party.hold.emplace(Party::Hold{.view = view, .told = std::move(told)});
+    if (party.shares == Sharer::No) {
+      hold.wanted.emplace(party.locked).add(uses);
+      const SteadyTime now = state.clock.now();
+      const bool is_limited = !party.wait.per_holder && !party.excludes_sharers();
+      hold.wait = {.since = now, .until = is_limited ? now + party.wait.limit : SteadyTime::max()};
+      for (Party* const sharer : state.sharers) sharer->is_slow = false;
+      return;
+    }
     party.held.add(uses);
-    party.hold = {.view = view, .told = std::move(told)};
-    if (party.shares == Sharer::No)
-      party.hold->in_the_way = state.count_in_the_way(party.held.used);
-    else
-      party.hold->tables = uses.used;
+    hold.tables = uses.used;
+    if (party.is_exclusive)
+      hold.wanted = sql::TableUse::everything();
+    else if (has_locking_clause)
+      hold.wanted = {.used = uses.used, .written = uses.used};
+    else if (!uses.written.empty() || party.shares == Sharer::Write)
+      hold.wanted = uses;
   });
 }
 

@@ -28,6 +28,10 @@
 // plain writes, but not against each other. A sharer that has been idle for `turn` in total loses its share as soon as
 // somebody waits for the sharers to end.
 //
+// With *table locks* (docs/design/0040-table-locks.md), one holder of the turn and the sharers run side by side, and
+// wait for each other in hold() if one of them writes a table that the other uses. A sharer's plain queries do not
+// count. In a deadlock the holder gives way: it releases its tables, and waits for all of them at once.
+//
 // What holds within one term only is not decided here: a unit of another term than its view's has no effect when it is
 // applied. end_all() on a change of the term only tells everybody sooner.
 //
@@ -82,6 +86,7 @@ class Gate {
     virtual Index term_start() const = 0;
     // Tells, once, an index that is not before any entry which was proposed until now.
     virtual void newest(std::function<void(Index)> told) = 0;
+    virtual bool has_table_locks() const { return false; }  // called outside of the gate's lock
   };
   // A write on its way through the log. Leaves when it is destroyed.
   class Pass {
@@ -101,7 +106,7 @@ class Gate {
     Gate* gate_ = nullptr;
     std::uint64_t number_ = 0;  // 0: it is only counted
   };
-  enum class View : std::uint8_t { Good, Move };
+  enum class View : std::uint8_t { Good, Move, MoveAfterGivingWay };  // after the last, results can differ
   enum class Sharer : std::uint8_t { No, Transaction, Write };
   class Turn;
 
@@ -118,7 +123,7 @@ class Gate {
   std::optional<Pass> enter();
   // `compiled`: taken before `uses` was asked. Told at once, or when the turn ends that it waits for.
   // Once `withdrawn` is true, a write that still waits gets an empty Pass. It may be null, and is called under a lock.
-  // If it would wait only for sharers and could be one of them, `share` is called instead, unless that is null.
+  // If it would wait for sharers and could be one of them, `share` is called instead, unless that is null.
   void enter(const sql::TableUse& uses, const Mark& compiled, std::function<void(Pass)> entered,
              std::function<bool()> withdrawn = nullptr, const std::function<void()>& share = nullptr);
 
@@ -127,8 +132,9 @@ class Gate {
   std::shared_ptr<Turn> turn(std::function<void(const Error&)> lost);
   void end_all(const Error& why);
   // Keeps the turn and all tables for the first Turn::take_reserved(), for this time at most. Does nothing if somebody
-  // has the turn. Sharers do not end it, and meanwhile only their replays get tables.
-  void reserve(std::chrono::nanoseconds time, std::chrono::nanoseconds extension_max = {});
+  // has the turn. Sharers do not end it, and meanwhile only replays get tables. If it is `for_sharers`, a holder with
+  // table locks does not end it either.
+  void reserve(std::chrono::nanoseconds time, std::chrono::nanoseconds extension_max = {}, bool for_sharers = false);
   // A replay has made progress: a reservation lasts for at least kReplayPause from now, within its `extension_max`.
   void extend_reservation();
   bool is_reserved() const;
@@ -140,9 +146,9 @@ class Gate {
 
   struct Stats {
     bool taken = false;             // somebody has the turn
-    std::size_t waiting_turns = 0;  // transactions that wait for it
+    std::size_t waiting_turns = 0;  // transactions that wait for it, or for table locks
     std::size_t held_back = 0;      // writes that wait for its end
-    std::uint64_t turns_lost = 0, held_back_ever = 0;
+    std::uint64_t turns_lost = 0, held_back_ever = 0, ways_given = 0;
     std::size_t sharers = 0;
   };
   Stats stats() const;
@@ -173,7 +179,8 @@ class Gate::Turn {
   // Before take(). `released` is called once: when the Pass of its commit() has left, or else when its turn ends.
   // Once `withdrawn` is true, it loses its share, unless it commits. That function is as for enter().
   void share(Sharer as, std::function<void(bool committed)> released, std::function<bool()> withdrawn = nullptr);
-  void set_exclusive(bool exclusive);  // a sharer keeps the others from running, or waits to do so
+  // A sharer keeps the others from running, or waits to do so. Before take(): it will have the turn without sharers.
+  void set_exclusive(bool exclusive);
   void set_replaying(bool replaying);
   // Told {} when it has the turn. Errc::Busy: others had it for too long.
   void take(std::function<void(const Result<>&)> told, Wait wait = {});
@@ -185,7 +192,9 @@ class Gate::Turn {
   // From now on nobody changes `uses` (and what was held before). Told when the writes to them that were under way are
   // applied: whether the view of that mark shows them as they are. The third Move of a view holds all tables, so that
   // it is the last. Errc::Timeout: the turn is lost, what was done in it is to be forgotten.
-  void hold(const sql::TableUse& uses, const std::optional<Mark>& view, std::function<void(const Result<View>&)> told);
+  // Errc::TransactionConflict: the same, because sharers have kept its tables beyond a Wait that is not `per_holder`.
+  void hold(const sql::TableUse& uses, const std::optional<Mark>& view, std::function<void(const Result<View>&)> told,
+            bool has_locking_clause = false);
   // Of a sharer: holds these tables against later writes, without waiting for earlier ones. To read them, call hold().
   void hold_unread(const sql::TableSet& tables);
   // Of the holder, which begins as Idle. Progressing is Working, and also cancels its earlier idle time for everybody.

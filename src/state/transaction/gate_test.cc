@@ -31,6 +31,8 @@ class HandLog final : public Gate::Log {
   Index applied() const override { return applied_; }
   void newest(std::function<void(Index)> told) override { asked_.push_back(std::move(told)); }
   Index term_start() const override { return term_start_; }
+  bool has_table_locks() const override { return has_table_locks_; }
+  bool has_table_locks_ = false;
   Index applied_{7}, term_start_;
   std::vector<std::function<void(Index)>> asked_;
 };
@@ -615,6 +617,97 @@ TEST_F(GateThreads, NoWritePassesBetweenAViewAndItsCommit) {
   for (std::thread& thread : threads) thread.join();
   EXPECT_EQ(broken_, 0);
   EXPECT_EQ(committed_, 10'000);
+}
+
+class TableLocksTest : public GateTest {
+ protected:
+  struct Sharer : Transaction {
+    explicit Sharer(Gate& gate) : Transaction(gate) {
+      turn->share(Gate::Sharer::Transaction, [](bool /*committed*/) {});
+    }
+  };
+  TableLocksTest() { log_.has_table_locks_ = true; }
+
+  Sharer job_{gate_}, other_{gate_};
+  Transaction serial_{gate_};
+};
+
+TEST_F(TableLocksTest, LaterSharersWaitBehindTheHolderExceptWhileASlowOneKeepsIt) {
+  Sharer third(gate_);
+  begin(job_, writes("a"));
+  serial_.take();
+  serial_.hold(reads("a"));
+  other_.take();
+  other_.hold(writes("a"));
+  EXPECT_EQ(serial_.held + other_.held, "");
+  pass_time(milliseconds(100));
+  EXPECT_EQ(other_.held, "move");
+  job_.turn->end();
+  third.take();
+  third.hold(writes("a"));
+  pass_time(milliseconds(199));
+  other_.turn->end();
+  EXPECT_EQ(serial_.held + "," + third.held, "move,");
+}
+
+TEST_F(TableLocksTest, AHolderThatWaitsForLongGivesWayToWrites) {
+  begin(job_, writes("a"));
+  begin(serial_, writes("b"));
+  serial_.hold(writes("a"));
+  write("b", writes("b"));
+  pass_time(milliseconds(999));
+  EXPECT_EQ(order_, "");
+  pass_time(milliseconds(1));
+  EXPECT_EQ(order_, "b ");
+  job_.turn->end();
+  EXPECT_EQ(serial_.held, "") << "that write is not applied yet";
+  passes_.clear();
+  EXPECT_EQ(serial_.held, "move");
+}
+
+TEST_F(TableLocksTest, TheHolderTimesOutInsteadOfAnIdleSharer) {
+  begin(job_, writes("a"));
+  job_.turn->set_activity(Gate::Turn::Activity::Idle);
+  serial_.take();
+  serial_.hold(writes("a"));
+  pass_time(seconds(5));
+  EXPECT_EQ(serial_.lost, Errc::TransactionConflict);
+  EXPECT_FALSE(job_.lost);
+}
+
+TEST_F(TableLocksTest, AWriteThatHasWaitedForTheHolderMayStillBecomeASharer) {
+  begin(serial_, writes("a"));
+  gate_.enter(writes("a"), gate_.mark(), [](Gate::Pass) { FAIL(); }, nullptr, [this] { order_ += "shares"; });
+  job_.take();
+  job_.hold(writes("a"));
+  serial_.turn->end();
+  EXPECT_EQ(order_ + "," + job_.held, "shares,move");
+}
+
+TEST_F(TableLocksTest, CommitsOfSharersDoNotMoveAViewThatHoldsAllTablesAgainstWrites) {
+  gate_.reserve(milliseconds(500));
+  serial_.turn->take_reserved(serial_.note_taken());
+  serial_.view = gate_.mark();
+  begin(job_, writes("a"));
+  const Result<Gate::Pass> unit = job_.turn->commit();
+  serial_.hold(writes("b"));
+  EXPECT_EQ(serial_.held, "good");
+}
+
+TEST_F(TableLocksTest, AReservationForSharersOutlastsTheReplayOfTheHolder) {
+  gate_.reserve(milliseconds(500), {}, /*for_sharers=*/true);
+  other_.take();
+  for (Transaction* const replay : {&serial_, static_cast<Transaction*>(&job_)}) {
+    replay->turn->take_reserved(replay->note_taken());
+    replay->turn->set_replaying(true);
+    replay->hold(writes(replay == &job_ ? "a" : "b"));
+    EXPECT_EQ(replay->held, "move");
+  }
+  serial_.turn->set_replaying(false);
+  serial_.hold(writes("c"));
+  EXPECT_EQ(serial_.held + other_.taken, "");
+  pass_time(milliseconds(500));
+  EXPECT_EQ(serial_.held + "," + other_.taken, "move,yes");
 }
 
 }  // namespace

@@ -14,6 +14,7 @@
 
 #include "base/assert.h"
 #include "base/go_text.h"
+#include "transaction/conflict.h"
 
 namespace rq::transaction {
 namespace {
@@ -208,7 +209,9 @@ State Machine::tables_locked(Gate::View view) {
   RQ_ASSERT(state_ == State::LockingTables);
   // The gate also counts writes without tables, but nothing has changed since all were locked.
   const bool is_final = !has_transcript_ && lock_ == Lock::WithTables && used_.used.is_all();
-  if (view == Gate::View::Move && !is_final && has_snapshot()) return enter(State::Moving);
+  gave_way_ = view == Gate::View::MoveAfterGivingWay;
+  RQ_ASSERT(!(gave_way_ && is_final));
+  if (view != Gate::View::Good && !is_final && has_snapshot()) return enter(State::Moving);
   lock_ = Lock::WithTables;
   return enter(use_ ? State::Executing : has_snapshot() ? State::Compiling : State::Confirming);
 }
@@ -221,6 +224,7 @@ State Machine::moved(const std::optional<Error>& conflict) {
     moved_for_ = std::exchange(use_, std::nullopt);  // the schema may be another
     return enter(State::Compiling);
   }
+  if (gave_way_) return abort(changed_after_giving_way());
   if (lock_ == Lock::Retaken) return abort(changed_after_yield(idle_limit_));
   if (mode_ == Mode::FellBack) return abort(*conflict);
   if (lock_ != Lock::ForStatement) return abort({Errc::TransactionLost, kChanged});

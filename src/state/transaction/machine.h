@@ -159,6 +159,7 @@ class Machine {
   std::size_t writes_ = 0;
   bool has_only_settings_ = true;
   bool has_transcript_ = true;
+  bool gave_way_ = false;                   // before the present move
   std::chrono::nanoseconds idle_limit_{0};  // after which it has yielded, for the error message
   Rejection rejection_;
   Error error_;

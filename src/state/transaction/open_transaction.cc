@@ -372,6 +372,7 @@ void OpenTransaction::queue_for_lock() {
     if (const auto self = weak.lock()) self->end({.code = code, .detail = why.detail, .cause = why.cause});
   });
   if (row_locks_) row_locks_->share(*turn);
+  if (!row_locks_ && profile_.migration_timeout_ms != 0) turn->set_exclusive(true);  // so that it never gives way
   {
     const std::lock_guard lock(mutex_);
     latest_turn_ = turn;
@@ -395,13 +396,17 @@ void OpenTransaction::queue_for_lock() {
 
 bool OpenTransaction::lock_tables() {
   return wait([this] {
-    turn_->hold(machine_.tables(), workspace_.mark(), [self = shared_from_this()](const Result<Gate::View>& held) {
+    auto told = [self = shared_from_this()](const Result<Gate::View>& held) {
       if (held)
         self->machine_.tables_locked(*held);
+      else if (held.error().code == Errc::TransactionConflict)
+        self->abort(held.error());
       else
         self->abort({Errc::TransactionTimeout, held.error().detail});
       self->wake();
-    });
+    };
+    turn_->hold(machine_.tables(), workspace_.mark(), std::move(told),
+                machine_.locks_rows() && row_locks_->has_locking_clause());
   });
 }
 
@@ -409,7 +414,7 @@ bool OpenTransaction::lock_tables() {
 void OpenTransaction::set_working(bool working) {
   using Activity = Gate::Turn::Activity;
   if (!turn_) return;
-  if (row_locks_ && working) turn_->set_replaying(call_->request.session().replay());
+  if (working) turn_->set_replaying(call_->request.session().replay());
   const Activity busy = allowance_.is_extended ? Activity::Progressing : Activity::Working;
   const Activity idle = allowance_.yields && machine_.may_yield() ? Activity::Yielding : Activity::Idle;
   if (turn_->set_activity(working ? busy : idle) == Gate::Turn::Standing::Yielded)

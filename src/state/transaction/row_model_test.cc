@@ -37,7 +37,8 @@ class Client {
   }
   void time_out_wait() { leader_.locks.table().cancel_wait(rows_ ? rows_->owner() : 0); }
   void fail_over(std::deque<Client>& clients) {
-    if (!is_ending_ && !is_aborted_ && rows_) clients.emplace_back(leader_, Mode::ReadCommitted, program_, choices_);
+    const bool replays = rows_ || machine_.mode() == Mode::Immediate;
+    if (!is_ending_ && !is_aborted_ && replays) clients.emplace_back(leader_, machine_.mode(), program_, choices_);
     abort();
   }
 
@@ -72,9 +73,7 @@ class Client {
       case State::Compiling:
         return compile(machine_.is_setting() ? sql::TableUse() : view_->uses_of(*request_));
       case State::LockingTables:
-        return turn_->hold(machine_.tables(), mark_, [this](const Result<Gate::View>& held) {
-          wake(held ? machine_.tables_locked(*held) : machine_.abort(held.error()));
-        });
+        return lock_tables();
       case State::Executing:
         return ran_ ? end_run() : run();
       case State::Rejecting:
@@ -130,6 +129,13 @@ class Client {
       if (taken) set_working(true);
     };
     replay_.empty() ? turn_->take(told) : turn_->take_reserved(told);
+  }
+
+  void lock_tables() {
+    const auto told = [this](const Result<Gate::View>& held) {
+      wake(held ? machine_.tables_locked(*held) : machine_.abort(held.error()));
+    };
+    turn_->hold(machine_.tables(), mark_, told, machine_.locks_rows() && rows_->has_locking_clause());
   }
 
   State renew_view() {
@@ -210,6 +216,7 @@ class Client {
     if (!pass || is_aborted_) return end_without_commit();
     is_ending_ = true;
     count(machine_.locks_rows() ? "commit with row locks" : validates ? "concurrent commit" : "exclusive commit");
+    count("serial commit beside row locks", !rows_ && !validates && leader_.gate.stats().sharers != 0);
     const auto waiter = std::make_shared<Leader::Commit>(leader_, *std::move(pass));
     waiter->key = leader_.new_key(paid_);
     if (validates) {
@@ -225,6 +232,7 @@ class Client {
 
   void end_without_commit() {
     EXPECT_FALSE(machine_.state() == State::Ended && step_.role == Role::Commit && !paid_.empty());
+    count("failure after giving way", machine_.error().detail == changed_after_giving_way().detail);
     count("abort with changes", is_aborted_ && rows_ && rows_->bytes() != 0);
     is_ending_ = true;
     turn_.reset();
@@ -276,13 +284,13 @@ void run_schedule(Leader& leader, std::deque<Client>& clients) {
     for (; count > 0; --count) leader.post_within(within, task);
   };
   repeat(3 + dice.below(3), 200, [&] {
-    const Mode mode = dice.one_in(6) ? dice.pick(kOtherModes) : Mode::ReadCommitted;
+    const Mode mode = dice.one_in(leader.is_edition_2 ? 3 : 6) ? dice.pick(kOtherModes) : Mode::ReadCommitted;
     clients.emplace_back(leader, mode, leader.workload.transaction());
   });
   repeat(dice.below(4), 500, [&] { ++leader.unfinished, leader.write(leader.new_write()); });
   repeat(dice.below(3), 500, [&] { inject_fault(leader, clients); });
   // Too little time passes here for a time limit to end a hang.
-  for (int steps = 0, ticks = 0; steps < 20'000 && ticks < 20; ++steps) {
+  for (int steps = 0, ticks = 0; steps < 20'000 && ticks < 45; ++steps) {
     if (!leader.tasks.empty()) {
       const auto task = leader.tasks.extract(leader.tasks.begin());
       leader.now = task.key();
@@ -301,6 +309,7 @@ void check_outcome(Leader& leader) {
   EXPECT_EQ(locks.locks + locks.waiting + gate.sharers + gate.waiting_turns + gate.held_back, 0U);
   EXPECT_TRUE(leader.gate.enter());
   leader.counts["wait for a lock"] += locks.waits;
+  leader.counts["way given"] += gate.ways_given;
   leader.counts["deadlock"] += locks.deadlocks;
   leader.counts["idle for too long"] += gate.turns_lost;
   EXPECT_EQ(leader.db.rows(kViolations), "");
@@ -340,7 +349,7 @@ TEST(RowLockModel, KeepsInvariantsInRandomSchedules) {
   if (kSchedules != 1) run_seeds(0, kPerDatabase, counts);  // so that reaching every path does not depend on chance
   log::set_level(log::Level::Info);
   if (HasFailure() || kSchedules == 1) return;
-  EXPECT_EQ(counts.size(), 25U);
+  EXPECT_EQ(counts.size(), 28U);
   for (const auto& [path, count] : counts) EXPECT_GT(count, 0U) << path;
   std::cout << ::testing::PrintToString(counts) << '\n';
 }

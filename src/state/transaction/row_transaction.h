@@ -55,6 +55,7 @@ class RowTransaction {
   bool end_run(Gate::Turn& turn, View& view, std::optional<View::Went> went);
 
   [[nodiscard]] const pb::Request& statement() const { return statement_; }
+  [[nodiscard]] bool has_locking_clause() const { return text().has_locking(); }
   [[nodiscard]] const Choices& choices() const { return choices_; }  // of the statement that has just counted
   [[nodiscard]] bool has_old_view() const { return has_old_view_; }  // the same
   [[nodiscard]] std::size_t bytes() const { return log_.bytes(); }

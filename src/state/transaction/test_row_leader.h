@@ -88,6 +88,7 @@ struct Leader final : Gate::Log, Committer::Host {
   [[nodiscard]] Index applied() const override { return Index{done}; }
   [[nodiscard]] Index term_start() const override { return first_of_term; }
   void newest(std::function<void(Index)> told) override { post(std::bind_front(told, Index{done + log.size()})); }
+  [[nodiscard]] bool has_table_locks() const override { return is_edition_2; }
   Result<Committer::Snapshot> open_snapshot() override { return Committer::Snapshot{db.view(), db.term, true}; }
   std::optional<Error> refusal() override { return std::nullopt; }
   void propose(std::vector<Committer::Unit> units) override {
@@ -151,7 +152,7 @@ struct Leader final : Gate::Log, Committer::Host {
     append({term = term.next()});
     first_of_term = Index{done + log.size()};
     if (dice.one_in(3)) return;
-    gate.reserve(std::chrono::milliseconds(100));
+    gate.reserve(std::chrono::milliseconds(100), {}, dice.one_in(2));
     locks.rowids().expect_replays(term.value);
   }
 
@@ -177,7 +178,7 @@ struct Leader final : Gate::Log, Committer::Host {
     post([=, this, mark = gate.mark(), use = db.view()->uses_of(request)] {
       const auto entered = std::bind_front(&Leader::hand_over, this, request);
       const auto give_up = [=, this] { ++counts["trial given up"], gate.enter(use, mark, entered); };
-      gate.enter(use, mark, entered, nullptr, [&] { start_trial(request, use, give_up); });
+      gate.enter(use, mark, entered, nullptr, [=, this] { start_trial(request, use, give_up); });
     });
   }
   void hand_over(const pb::Request& request, Gate::Pass pass) {
@@ -213,6 +214,7 @@ struct Leader final : Gate::Log, Committer::Host {
   Counts& counts;
   Dice dice;
   Workload workload{dice};
+  const bool is_edition_2 = !dice.one_in(3);
   int now = 0, unfinished = 0;
   bool leads = true, withdraws = false;
   Term term = db.term;
