@@ -47,7 +47,7 @@ REQUESTS = {
     "/console/api/logout": [("POST", "", {})],
     **{
         "/console/api/" + page: [("GET", "", None)]
-        for page in ("events", "history", "live", "me", "safety", "settings", "statements", "support")
+        for page in ("connect", "events", "history", "live", "me", "safety", "settings", "statements", "support")
     },
     "/console/plain": [("GET", "", None)],
     "/databases": [("GET", "", None)],

@@ -103,7 +103,8 @@ def test_djangos_test_database_has_the_rules_of_the_application():
         application.execute("PRAGMA edition=1")
         assert (rules_of_tests(name), rules_of_tests(name, edition=2)) == ([1, 0], [2, 1])
         assert application.execute("PRAGMA edition").fetchall() == [(1,)]
-        application.executescript("PRAGMA edition=2; PRAGMA row_locks=OFF")
+        application.execute("PRAGMA edition=2")
+        application.execute("PRAGMA row_locks=OFF")
         assert rules_of_tests(name, edition=2) == [2, 0]
     for name in ("missing", "default"):  # the second is reserved
         assert (rules_of_tests(name), rules_of_tests(name, edition=2)) == ([1, 0], [2, 1])
