@@ -27,7 +27,8 @@ inline const std::vector<std::string> kResetRows = {
 
 inline constexpr std::array kMigrations = {"CREATE UNIQUE INDEX extra ON tag(n % 3) WHERE n > 0",
                                            "CREATE TRIGGER extra AFTER INSERT ON tag BEGIN DELETE FROM pair; END",
-                                           "PRAGMA row_locks=OFF"};
+                                           "CREATE UNIQUE INDEX IF NOT EXISTS extra ON tag(n % 3) WHERE n > 0",
+                                           "DROP INDEX IF EXISTS extra", "PRAGMA row_locks=OFF"};
 inline const std::vector<std::string> kResetSchema = {"DROP INDEX IF EXISTS extra", "DROP TRIGGER IF EXISTS extra",
                                                       "PRAGMA row_locks=ON"};
 

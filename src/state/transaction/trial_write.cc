@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "sql/statement_facts.h"
+#include "transaction/no_effect.h"
 
 namespace rq::transaction {
 namespace {
@@ -22,8 +23,9 @@ bool is_mistaken(const pb::Request& request, executor::PrivateView& view) {
 bool TrialWrite::is_possible(const pb::Request& request, const sql::TableUse& use) {
   constexpr std::uint32_t kAllowed = sql::kTransactionControl | sql::kMany | sql::kEmpty;
   const bool is_one_statement = std::ranges::count(request.statements(), false, &pb::Statement::has_setting) == 1;
-  return (!use.used.is_all() || is_one_statement) && request.ByteSizeLong() <= kTrialRequestBytesMax &&
-         (sql::examine(request) & ~kAllowed) == 0 &&
+  if (request.ByteSizeLong() > kTrialRequestBytesMax) return false;
+  if (may_have_no_effect(request)) return true;
+  return (!use.used.is_all() || is_one_statement) && (sql::examine(request) & ~kAllowed) == 0 &&
          (request.has_session() ||
           std::ranges::none_of(request.statements(), executor::reads_counters, &pb::Statement::sql));
 }
@@ -71,6 +73,7 @@ void TrialWrite::run(const Snapshot& snapshot) {
 Result<bool> TrialWrite::record(const Snapshot& snapshot) {
   executor::PrivateView& view = snapshot.view;
   RQ_TRY(const auto schema, shared_.schema_of(view, snapshot.mark));
+  if (schema && may_have_no_effect(request_)) return has_no_effect(request_, view);
   if (!schema || (schema->reads_counters() && !request_.has_session())) return false;
   if (!(use_.covers(view.uses_of(request_)) || (use_.written.empty() && is_mistaken(request_, view)))) return false;
   if (!request_.has_trial()) request_.mutable_trial()->set_seed(snapshot.context.seed);
