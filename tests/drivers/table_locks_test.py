@@ -33,6 +33,8 @@ def test_a_statement_waits_only_for_transactions_that_use_its_tables():
         f"""a: INSERT INTO child VALUES(1) | {BEGIN} | s: SELECT v FROM job | s: DELETE FROM job -> waits | a: COMMIT
         s: resumes -> !FOREIGN KEY""",
         f"a: {JOB} | x: BEGIN CONCURRENT | x: {ONE} | x: COMMIT | a: COMMIT",
+        f"""a: {JOB} | {BEGIN} | s: {TWO} | s: {OTHER_JOB} -> waits | x: BEGIN IMMEDIATE | x: {ONE} | x: COMMIT
+        a: COMMIT | s: resumes | s: COMMIT | x: SELECT v FROM t -> 1 1""",
     )
 
 
@@ -53,6 +55,14 @@ def test_an_idle_job_survives_serial_transactions_but_not_a_schema_change():
         db.play(f"a: COMMIT | s: resumes | s: ROLLBACK | a: {JOB} | x: CREATE TABLE u(k)")
         error = in_background(db["a"].commit).exception(HANG_SECONDS)
         assert isinstance(error, rqlitepp.OperationalError) and error.retryable, error
+
+
+def test_a_canceled_concurrent_commit_delays_no_later_one():
+    with Database(1, edition=2) as db, db.case(SCHEMA):
+        db.play(f"a: {JOB} | x: BEGIN CONCURRENT | x: {OTHER_JOB} | x: COMMIT -> waits")
+        (waiter,) = (one for one in db.transactions() if not one["row_locks"])
+        db.node.json("POST", "/activity/cancel", {"id": waiter["id"]})
+        db.play(f"x: resumes -> !cancel | y: BEGIN CONCURRENT | y: {ONE} | y: COMMIT | a: COMMIT")
 
 
 def test_mixed_transfers_equal_their_replay_in_plain_sqlite():

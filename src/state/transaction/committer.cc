@@ -74,10 +74,13 @@ void Committer::submit(std::shared_ptr<Commit> commit) {
 }
 
 bool Committer::withdraw(const std::shared_ptr<Commit>& commit, const Error& why) {
+  Turn turn;
   {
     const std::lock_guard lock(mutex_);
     if (std::erase(waiting_, commit) == 0) return false;
+    turn = turn_;
   }
+  if (turn) turn->end_if_waiting_for_tables();  // the next round may need fewer
   commit->rejected(why);
   return true;
 }

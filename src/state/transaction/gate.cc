@@ -3,6 +3,7 @@
 //   2. What the holder holds meets no write under way that entered after its tables were granted.
 //   3. Nobody is held back, and no transaction waits for the turn, while kTaken is not set.
 //   4. The holder's Party::locked conflicts with that of no sharer. While it has all tables, there is no sharer.
+//   5. A parked party has a hold() pending, and no tables.
 #include "transaction/gate.h"
 
 #include <algorithm>
@@ -65,7 +66,7 @@ struct UnderWay {
 };
 
 struct Party {  // a transaction that wants or has the turn
-  enum class At : std::uint8_t { Idle, Waits, Has, Commits, Yielded, Over } at = At::Idle;
+  enum class At : std::uint8_t { Idle, Waits, Has, Parked, Commits, Yielded, Over } at = At::Idle;
   std::function<void(const Error&)> lost;
   std::function<void(const Result<>&)> taken;
   SteadyTime until;  // Waits: then it is refused, by State::idle_time()
@@ -90,7 +91,7 @@ struct Party {  // a transaction that wants or has the turn
   std::function<void(bool)> released = nullptr;
   std::function<bool()> withdrawn = nullptr;
   bool is_exclusive = false, is_replaying = false;
-  bool is_slow = false;              // it has outlasted the holder's priority
+  bool is_slow = false;              // it has outlasted the priority of a holder
   std::chrono::nanoseconds idle{0};  // before `idle_since`
   std::optional<SteadyTime> idle_since = {};
 
@@ -119,6 +120,7 @@ struct Gate::State {
   std::unordered_map<std::uint64_t, Party> parties;
   std::uint64_t holder = 0;  // 0: nobody has the turn
   std::vector<Party*> sharers;
+  std::vector<std::uint64_t> parked;  // former holders, in order; each gets the turn back when no slow sharer keeps it
   SteadyTime held_since;  // by idle_time()
   std::chrono::nanoseconds paused_for{0};
   std::optional<SteadyTime> paused_at;
@@ -179,6 +181,9 @@ struct Gate::State {
     return !queue.empty() || !held_back.empty() || (party != nullptr && std::ranges::any_of(sharers, is_blocked));
   }
   bool holder_wants_tables() const { return holder != 0 && parties.at(holder).wants_tables(); }
+  bool waits_for_slow_sharer(const Party& party) const {
+    return std::ranges::any_of(sharers, [&party](const Party* one) { return one->is_slow && party.waits_for(*one); });
+  }
   bool holder_excludes_sharers() const { return holder != 0 && parties.at(holder).excludes_sharers(); }
   bool anybody_may_wait_for_sharers() const {
     return !sharers.empty() && !reserved_until &&
@@ -242,7 +247,7 @@ struct Gate::State {
   SteadyTime next_deadline() const {
     SteadyTime next = SteadyTime::max();
     if (!expiries.empty() && expiries.begin()->first != SteadyTime::max()) next = earliest(expiries.begin()->first);
-    if (anybody_may_wait_for_sharers()) next = std::min(next, clock.now() + kLookAtSharers);
+    if (anybody_may_wait_for_sharers() || !parked.empty()) next = std::min(next, clock.now() + kLookAtSharers);
     if (!sharers.empty() && (!open.empty() || awaits_term_start)) next = std::min(next, clock.now() + kLookAgain);
     if (reserved_until) next = std::min(next, *reserved_until);
     if (holder == 0) return next;
@@ -308,20 +313,30 @@ void Gate::State::grant_tables(Gate& gate, Calls& calls) {
   } else if (clock.now() >= hold.wait.until) {
     lose(gate, party, table_timeout(party.wait.limit), calls);
   } else {
-    give_way(gate, party, calls);
     update_priority(party);
+    give_way(gate, party, calls);
   }
 }
 
-// Every deadlock with the holder includes a sharer that waits for its tables, so this ends them all.
+// Every deadlock with the holder includes a sharer that waits for its tables, so this ends them all. Behind a slow
+// sharer, it also gives up the turn.
 void Gate::State::give_way(Gate& gate, Party& party, Calls& calls) {
   const bool is_long = clock.now() - party.hold->wait.since >= kDeadlockTime;
+  const bool parks = !party.wait.keeps_turn && !party.excludes_sharers() && waits_for_slow_sharer(party) &&
+                     (is_long || party.locked.used.empty());
   const auto is_stuck = [&](const Party* one) { return party.blocks(*one) && (is_long || party.waits_for(*one)); };
   const auto is_delayed = [&](const HeldBack& one) { return one.written.meets(party.held.used); };
-  if (std::ranges::none_of(sharers, is_stuck) && !(is_long && std::ranges::any_of(held_back, is_delayed))) return;
+  if (!parks && std::ranges::none_of(sharers, is_stuck) && !(is_long && std::ranges::any_of(held_back, is_delayed)))
+    return;
+  if (!party.locked.used.empty()) {
+    party.hold->wait.gave_way = true;
+    ++stats.ways_given;
+  }
   party.held = party.locked = {};
-  party.hold->wait.gave_way = true;
-  ++stats.ways_given;
+  if (parks) {
+    party.at = Party::At::Parked;
+    parked.push_back(std::exchange(holder, 0));
+  }
   pass_on(gate, calls);
 }
 
@@ -330,9 +345,11 @@ void Gate::State::give_way(Gate& gate, Party& party, Calls& calls) {
 void Gate::State::update_priority(Party& party) {
   TableWait& wait = party.hold->wait;
   if (wait.priority_until && clock.now() >= *wait.priority_until) {
+    for (Party* const sharer : sharers) sharer->is_slow = sharer->is_slow || party.waits_for(*sharer);
+  }
+  if (waits_for_slow_sharer(party)) {
     wait.priority_until.reset();
-    for (Party* const sharer : sharers) sharer->is_slow = party.waits_for(*sharer);
-  } else if (!wait.priority_until && std::ranges::none_of(sharers, &Party::is_slow)) {
+  } else if (!wait.priority_until) {
     wait.priority_until = clock.now() + wait.next_priority;
     wait.next_priority *= 2;
   }
@@ -422,6 +439,11 @@ void Gate::State::end_overdue(Gate& gate, Calls& calls) {
     reserved_until.reset();
     pass_on(gate, calls);
   }
+  for (const std::uint64_t id : std::vector(parked)) {
+    Party& party = parties.at(id);
+    if (party.at == Party::At::Parked && clock.now() >= party.hold->wait.until)
+      lose(gate, party, table_timeout(party.wait.limit), calls);
+  }
   const SteadyTime now = idle_time();
   if (holder != 0 && anybody_waits() && parties.at(holder).at == Party::At::Has &&
       ((!paused_at && now - held_since >= limits.turn) || held_back.size() > limits.held_back_max)) {
@@ -459,7 +481,9 @@ void Gate::State::lose(Gate& gate, Party& party, const Error& why, Calls& calls)
   party.hold.reset();
   if (party.lost) calls.push_back([lost = std::move(party.lost), why] { lost(why); });
   if (party.released) calls.push_back(std::bind_front(std::exchange(party.released, nullptr), false));
-  if (std::erase(sharers, &party) == 0) holder = 0;
+  if (&party == this->party(holder)) holder = 0;
+  std::erase(sharers, &party);
+  std::erase_if(parked, [&](std::uint64_t id) { return &parties.at(id) == &party; });
   pass_on(gate, calls);
 }
 
@@ -491,6 +515,13 @@ void Gate::State::pass_writes(Gate& gate, Calls& calls) {
 // In order, except that sharers pass those who wait only for the holder.
 void Gate::State::give_turns(Gate& gate, Calls& calls) {
   if (reserved_until || write_waits_for_sharers()) return;
+  const auto is_ready = [this](std::uint64_t id) { return !waits_for_slow_sharer(parties.at(id)); };
+  if (const auto ready = holder == 0 ? std::ranges::find_if(parked, is_ready) : parked.end(); ready != parked.end()) {
+    holder = *ready;
+    parked.erase(ready);
+    parties.at(holder).at = Party::At::Has;
+    held_since = idle_time();
+  }
   for (std::size_t next = 0; next < queue.size() && !holder_excludes_sharers();) {
     const std::uint64_t id = queue[next];
     const Party& party = parties.at(id);
@@ -528,7 +559,8 @@ void Gate::with_state(Change&& change) {
     const SteadyTime before = state_->next_deadline();
     change(*state_, calls);
     if (!state_->open.empty()) counted_.fetch_sub(state_->end_open(log_.applied(), calls));
-    state_->grant_tables(*this, calls);
+    for (std::uint64_t holder = 0; std::exchange(holder, state_->holder) != state_->holder;)
+      state_->grant_tables(*this, calls);  // which can pass the turn to a parked party
     state_->settle_hold(counted_.load(), log_, calls);
     state_->settle_shared_holds(counted_.load(), log_, calls);
     state_->pause_or_resume();
@@ -626,8 +658,9 @@ void Gate::end_all(const Error& why) {
     }
     std::vector<Party*> holders = state.sharers;
     if (state.holder != 0) holders.push_back(state.party(state.holder));
+    for (const std::uint64_t id : state.parked) holders.push_back(state.party(id));
     for (Party* const party : holders)
-      if (party->at == Party::At::Has) state.lose(*this, *party, why, calls);
+      if (party->at == Party::At::Has || party->at == Party::At::Parked) state.lose(*this, *party, why, calls);
     if (std::exchange(state.reserved_until, std::nullopt)) state.pass_on(*this, calls);
   });
 }
@@ -673,7 +706,7 @@ Gate::Stats Gate::stats() const {
   Stats stats = state_->stats;
   stats.taken = state_->holder != 0 || state_->reserved_until;
   stats.sharers = state_->sharers.size();
-  stats.waiting_turns = state_->queue.size() + (state_->holder_wants_tables() ? 1 : 0) +
+  stats.waiting_turns = state_->queue.size() + state_->parked.size() + (state_->holder_wants_tables() ? 1 : 0) +
                         static_cast<std::size_t>(std::ranges::count_if(state_->sharers, &Party::wants_tables));
   stats.held_back = state_->held_back.size();
   return stats;
@@ -747,7 +780,7 @@ void Gate::Turn::queue_up(Place place, Wait wait, std::function<void(const Resul
     party.at = Party::At::Waits;
     party.taken = std::move(told);
     party.has_table_locks = has_table_locks && !party.is_exclusive;
-    party.wait = {std::max(wait.limit, state.limits.wait), wait.per_holder || place == Place::First};
+    party.wait = {std::max(wait.limit, state.limits.wait), wait.per_holder || place == Place::First, wait.keeps_turn};
     if (place == Place::Reserved && state.reserved_until) {
       if (party.shares != Sharer::No ? !state.holder_excludes_sharers()
                                      : state.holder == 0 && party.has_table_locks && state.reserved_for_sharers)
@@ -784,7 +817,6 @@ void Gate::Turn::hold(const sql::TableUse& uses, const std::optional<Mark>& view
       const SteadyTime now = state.clock.now();
       const bool is_limited = !party.wait.per_holder && !party.excludes_sharers();
       hold.wait = {.since = now, .until = is_limited ? now + party.wait.limit : SteadyTime::max()};
-      for (Party* const sharer : state.sharers) sharer->is_slow = false;
       return;
     }
     party.held.add(uses);
@@ -840,6 +872,13 @@ Result<Gate::Pass> Gate::Turn::commit() {
   return Pass(&gate_, gate_.state_->name(sql::TableSet(party.held.written), std::exchange(party.released, nullptr)));
 }
 
+void Gate::Turn::end_if_waiting_for_tables() {
+  gate_.with_state([this](State& state, Calls& calls) {
+    if (Party& party = state.parties.at(id_); party.wants_tables())
+      state.lose(gate_, party, {Errc::Canceled, {}}, calls);
+  });
+}
+
 void Gate::Turn::end() {
   gate_.with_state([this](State& state, Calls& calls) {
     Party& party = state.parties.at(id_);
@@ -850,7 +889,7 @@ void Gate::Turn::end() {
       state.dequeue(id_);
       calls.push_back([taken = std::move(party.taken), canceled] { taken(fail(canceled)); });
     }
-    if (at == Party::At::Has || at == Party::At::Commits) state.lose(gate_, party, canceled, calls);
+    if (at == Party::At::Has || at == Party::At::Parked || at == Party::At::Commits) state.lose(gate_, party, canceled, calls);
     if (party.released) calls.push_back(std::bind_front(std::exchange(party.released, nullptr), false));
   });
 }

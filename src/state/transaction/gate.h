@@ -30,7 +30,8 @@
 //
 // With *table locks* (docs/design/0040-table-locks.md), one holder of the turn and the sharers run side by side, and
 // wait for each other in hold() if one of them writes a table that the other uses. A sharer's plain queries do not
-// count. In a deadlock the holder gives way: it releases its tables, and waits for all of them at once.
+// count. In a deadlock the holder gives way: it releases its tables, and waits for all of them at once. Behind a
+// slow sharer, it also lets others have the turn meanwhile.
 //
 // What holds within one term only is not decided here: a unit of another term than its view's has no effect when it is
 // applied. end_all() on a change of the term only tells everybody sooner.
@@ -76,6 +77,7 @@ class Gate {
   struct Wait {
     std::chrono::nanoseconds limit{0};  // at least Limits::wait
     bool per_holder = false;            // it starts again whenever the turn passes on
+    bool keeps_turn = false;            // also while it waits for the tables of a slow sharer
   };
   // What the gate asks of the log.
   class Log {
@@ -207,6 +209,7 @@ class Gate::Turn {
   Result<Pass> commit();
   // Whoever waits goes on. What it waits for itself is told Errc::Canceled. May be called twice.
   void end();
+  void end_if_waiting_for_tables();  // those of sharers
 
  private:
   friend class Gate;

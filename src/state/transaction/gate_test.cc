@@ -650,6 +650,24 @@ TEST_F(TableLocksTest, LaterSharersWaitBehindTheHolderExceptWhileASlowOneKeepsIt
   EXPECT_EQ(serial_.held + "," + third.held, "move,");
 }
 
+TEST_F(TableLocksTest, BehindASlowSharerTheHolderLendsTheTurnUnlessItMustKeepIt) {
+  Transaction unrelated(gate_), keeper(gate_), last(gate_);
+  begin(job_, writes("a"));
+  serial_.take();
+  serial_.hold(writes("a"));
+  pass_time(milliseconds(100));
+  begin(unrelated, writes("b"));
+  unrelated.turn->end();
+  keeper.turn->take(keeper.note_taken(), {.keeps_turn = true});
+  keeper.hold(writes("a"));
+  last.take();
+  pass_time(seconds(2));
+  job_.turn->end();
+  EXPECT_EQ(keeper.held + "," + serial_.held + "," + last.taken, "move,,");
+  keeper.turn->end();
+  EXPECT_EQ(serial_.held + "," + last.taken, "move,");
+}
+
 TEST_F(TableLocksTest, AHolderThatWaitsForLongGivesWayToWrites) {
   begin(job_, writes("a"));
   begin(serial_, writes("b"));
@@ -670,7 +688,9 @@ TEST_F(TableLocksTest, TheHolderTimesOutInsteadOfAnIdleSharer) {
   job_.turn->set_activity(Gate::Turn::Activity::Idle);
   serial_.take();
   serial_.hold(writes("a"));
-  pass_time(seconds(5));
+  pass_time(seconds(4));
+  EXPECT_FALSE(serial_.lost);
+  pass_time(seconds(1));
   EXPECT_EQ(serial_.lost, Errc::TransactionConflict);
   EXPECT_FALSE(job_.lost);
 }

@@ -128,7 +128,7 @@ class Client {
       wake(taken ? machine_.locked() : machine_.refused(taken.error()));
       if (taken) set_working(true);
     };
-    replay_.empty() ? turn_->take(told) : turn_->take_reserved(told);
+    replay_.empty() ? turn_->take(told, {.keeps_turn = leader_.dice.one_in(4)}) : turn_->take_reserved(told);
   }
 
   void lock_tables() {

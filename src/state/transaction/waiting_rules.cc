@@ -26,6 +26,7 @@ Allowance allowance_of(const Profile& profile, const TransactionOptions& options
   if (profile.is_read_committed || allowance.is_extended)
     allowance.lock.limit = std::max(allowance.lock.limit, allowance.lifetime);
   allowance.lock.per_holder = allowance.queues && profile.busy_timeout_ms == 0;
+  allowance.lock.keeps_turn = !allowance.yields;
   allowance.outlasts_wal_limit = allowance.queues || allowance.is_extended;
   return allowance;
 }
