@@ -889,7 +889,8 @@ void Gate::Turn::end() {
       state.dequeue(id_);
       calls.push_back([taken = std::move(party.taken), canceled] { taken(fail(canceled)); });
     }
-    if (at == Party::At::Has || at == Party::At::Parked || at == Party::At::Commits) state.lose(gate_, party, canceled, calls);
+    if (at == Party::At::Has || at == Party::At::Parked || at == Party::At::Commits)
+      state.lose(gate_, party, canceled, calls);
     if (party.released) calls.push_back(std::bind_front(std::exchange(party.released, nullptr), false));
   });
 }

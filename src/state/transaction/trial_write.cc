@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "sql/statement_facts.h"
-#include "transaction/no_effect.h"
+#include "transaction/redundant_request.h"
 
 namespace rq::transaction {
 namespace {
@@ -24,7 +24,7 @@ bool TrialWrite::is_possible(const pb::Request& request, const sql::TableUse& us
   constexpr std::uint32_t kAllowed = sql::kTransactionControl | sql::kMany | sql::kEmpty;
   const bool is_one_statement = std::ranges::count(request.statements(), false, &pb::Statement::has_setting) == 1;
   if (request.ByteSizeLong() > kTrialRequestBytesMax) return false;
-  if (may_have_no_effect(request)) return true;
+  if (may_be_redundant(request)) return true;
   return (!use.used.is_all() || is_one_statement) && (sql::examine(request) & ~kAllowed) == 0 &&
          (request.has_session() ||
           std::ranges::none_of(request.statements(), executor::reads_counters, &pb::Statement::sql));
@@ -73,7 +73,7 @@ void TrialWrite::run(const Snapshot& snapshot) {
 Result<bool> TrialWrite::record(const Snapshot& snapshot) {
   executor::PrivateView& view = snapshot.view;
   RQ_TRY(const auto schema, shared_.schema_of(view, snapshot.mark));
-  if (schema && may_have_no_effect(request_)) return has_no_effect(request_, view);
+  if (schema && may_be_redundant(request_)) return is_redundant(request_, view);
   if (!schema || (schema->reads_counters() && !request_.has_session())) return false;
   if (!(use_.covers(view.uses_of(request_)) || (use_.written.empty() && is_mistaken(request_, view)))) return false;
   if (!request_.has_trial()) request_.mutable_trial()->set_seed(snapshot.context.seed);

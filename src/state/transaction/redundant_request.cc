@@ -1,4 +1,4 @@
-#include "transaction/no_effect.h"
+#include "transaction/redundant_request.h"
 
 #include <sqlite3.h>
 
@@ -68,9 +68,9 @@ Result<bool> holds(const Condition& condition, executor::PrivateView& view) {
 
 }  // namespace
 
-bool may_have_no_effect(const pb::Request& request) { return !request.load() && !conditions_of(request).empty(); }
+bool may_be_redundant(const pb::Request& request) { return !request.load() && !conditions_of(request).empty(); }
 
-Result<bool> has_no_effect(const pb::Request& request, executor::PrivateView& view) {
+Result<bool> is_redundant(const pb::Request& request, executor::PrivateView& view) {
   const std::vector<Condition> conditions = conditions_of(request);
   for (const Condition& condition : conditions) {
     RQ_TRY(const bool is_met, holds(condition, view));

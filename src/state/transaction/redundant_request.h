@@ -11,9 +11,9 @@
 namespace rq::transaction {
 
 // Whether it has only CREATE ... IF NOT EXISTS, DROP ... IF EXISTS, PRAGMA row_locks=ON and transaction control. Pure.
-bool may_have_no_effect(const pb::Request& request);
+bool may_be_redundant(const pb::Request& request);
 
 // Whether each of those statements does nothing, or fails, with the schema and the settings of this view.
-Result<bool> has_no_effect(const pb::Request& request, executor::PrivateView& view);
+Result<bool> is_redundant(const pb::Request& request, executor::PrivateView& view);
 
 }  // namespace rq::transaction
