@@ -6,24 +6,19 @@
 #include <string>
 #include <vector>
 
-#include "executor/settings.h"
 #include "sql/statement_facts.h"
 #include "sql/tokens.h"
-#include "sql/tuning.h"
 
 namespace rq::transaction {
 namespace {
 
 // What must hold for a statement to have no effect.
 struct Condition {
-  enum class Kind : std::uint8_t { Exists, IsAbsent, RowLocksAreSet } kind;
+  bool exists = false;
   std::string name;  // of a table, index or view, which share their names
 };
 
 std::optional<Condition> condition_of(const sql::StatementFacts& facts) {
-  using enum Condition::Kind;
-  if (sql::same_name(facts.pragma_name, sql::kRowLocksPragma) && executor::row_locks_value(facts.pragma_value) == true)
-    return Condition{RowLocksAreSet, {}};
   sql::TokenCursor tokens(facts.text);
   const bool creates = tokens.take("create");
   if (!creates && !tokens.take("drop")) return std::nullopt;
@@ -32,7 +27,7 @@ std::optional<Condition> condition_of(const sql::StatementFacts& facts) {
   if (!tokens.take("if") || tokens.take("not") != creates || !tokens.take("exists")) return std::nullopt;
   std::optional<std::string> name = tokens.take_name();
   if (name && tokens.take(".")) name = sql::same_name(*name, "main") ? tokens.take_name() : std::nullopt;
-  return name ? std::optional(Condition{creates ? Exists : IsAbsent, *name}) : std::nullopt;
+  return name ? std::optional(Condition{creates, *name}) : std::nullopt;
 }
 
 // Empty unless every statement has one, or is transaction control.
@@ -52,18 +47,13 @@ std::vector<Condition> conditions_of(const pb::Request& request) {
 }
 
 Result<bool> holds(const Condition& condition, executor::PrivateView& view) {
-  if (condition.kind == Condition::Kind::RowLocksAreSet) {
-    ledger::Registers after = view.settings();
-    executor::set_row_locks(after, true);
-    return after == view.settings();
-  }
   RQ_TRY(sql::Statement query,
          view.connection().prepare("SELECT 1 FROM sqlite_schema WHERE type <> 'trigger' AND name = ? COLLATE NOCASE"));
   int code = sqlite3_bind_text64(query.handle(), 1, condition.name.data(), condition.name.size(), SQLITE_TRANSIENT,
                                  SQLITE_UTF8);
   if (code == SQLITE_OK) code = query.step();
   if (code != SQLITE_ROW && code != SQLITE_DONE) return fail(view.connection().error(code));
-  return (code == SQLITE_ROW) == (condition.kind == Condition::Kind::Exists);
+  return (code == SQLITE_ROW) == condition.exists;
 }
 
 }  // namespace

@@ -10,10 +10,10 @@
 
 namespace rq::transaction {
 
-// Whether it has only CREATE ... IF NOT EXISTS, DROP ... IF EXISTS, PRAGMA row_locks=ON and transaction control. Pure.
+// Whether it has only CREATE ... IF NOT EXISTS, DROP ... IF EXISTS and transaction control. Pure.
 bool may_be_redundant(const pb::Request& request);
 
-// Whether each of those statements does nothing, or fails, with the schema and the settings of this view.
+// Whether each of those statements does nothing, or fails, with the schema of this view.
 Result<bool> is_redundant(const pb::Request& request, executor::PrivateView& view);
 
 }  // namespace rq::transaction
