@@ -9,8 +9,14 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/clients"))
 clients = importlib.import_module("run")  # not the run.py of this directory
 stacks = importlib.import_module("stacks_python")
 
-if __name__ == "__main__":
-    folder = Path(clients.FOLDER, "shop")
+
+def install_and_run(name: str, *packages: str) -> int:
+    """Runs tests/clients/NAME.py with this program's arguments, and returns its exit code."""
+    folder = Path(clients.FOLDER, name)
     folder.mkdir(parents=True, exist_ok=True)
-    (python, program), _ = stacks.PythonDriver("shop.py", "django", "psycopg[binary]").install(str(folder))
-    sys.exit(subprocess.call([clients.ISOLATED, python, "-B", program, *sys.argv[1:]]))
+    (python, program), _ = stacks.PythonDriver(f"{name}.py", *packages, "psycopg[binary]").install(str(folder))
+    return subprocess.call([clients.ISOLATED, python, "-B", program, *sys.argv[1:]])
+
+
+if __name__ == "__main__":
+    sys.exit(install_and_run("shop", "django"))

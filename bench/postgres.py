@@ -94,6 +94,11 @@ class Postgres:
         password = self.environment["PGPASSWORD"]
         return f"postgresql://postgres:{password}@127.0.0.1:{port or self.port}/postgres?sslmode={mode}"
 
+    def django_settings(self) -> dict[str, object]:
+        login = {name: self.environment["PG" + name] for name in ("HOST", "PORT", "USER", "PASSWORD")}
+        options = {"sslmode": "require" if self.tls else "disable"}
+        return {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "OPTIONS": options, **login}
+
     def _prepare_folder(self) -> None:
         os.mkdir(self.folder, 0o700)
         if self.account:

@@ -7,7 +7,6 @@ import argparse
 import contextlib
 import itertools
 import multiprocessing
-import os
 import random
 import statistics
 import sys
@@ -16,25 +15,19 @@ import time
 from collections import Counter
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, field
-from pathlib import Path
 
 import django
 from django.conf import settings
 from django.db import DatabaseError, connections, models, transaction
 from django.db.models import Count, F, Sum
+from django_comparison import PAUSE_SECONDS, WARMUP_SECONDS, pause, start_both
 from psycopg import IsolationLevel
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "bench"))
-from application_cluster import ApplicationCluster  # noqa: E402
-from postgres import Postgres  # noqa: E402
-from servers import BIN  # noqa: E402
-
-WORKERS, PAUSE_SECONDS, WARMUP_SECONDS = 16, 0.01, 2
+WORKERS = 16
 PRODUCTS, CUSTOMERS, TAGS = 100, 1000, 1000
 SLOW_EVERY, SLOW_SECONDS = 100, 2
 OURS, THEIRS = "default", "postgres"
 SYSTEMS = {"Edition 2": OURS, "Single lock": OURS, "PostgreSQL": THEIRS}
-CONTROL = ("BEGIN", "SAVEPOINT", "RELEASE", "ROLLBACK")
 
 settings.configure(
     DATABASES={OURS: {"ENGINE": "rqlitepp.django"}, THEIRS: {"ENGINE": "django.db.backends.postgresql"}},
@@ -172,12 +165,6 @@ class Outcome:
         )
 
 
-def pause(execute, sql, *arguments):
-    if not sql.startswith(CONTROL):
-        time.sleep(PAUSE_SECONDS)
-    return execute(sql, *arguments)
-
-
 def work(db, mix, seed, start, options):
     dice, outcome, end = random.Random(seed), Outcome(), start + options.seconds
     numbers = itertools.count(seed * SLOW_EVERY // WORKERS)  # random slow requests would need much longer runs
@@ -255,15 +242,8 @@ def measure(system, all_servers, mix, run, options):
 
 
 def start_servers(folder, cleanup, options):
-    os.chmod(folder, 0o755)  # PostgreSQL may run as nobody
-    postgres = Postgres(folder + "/postgres", tls=True)
-    cleanup.callback(postgres.stop)
-    postgres.start()
-    login = {name: postgres.environment["PG" + name] for name in ("HOST", "PORT", "USER", "PASSWORD")}
-    connections[THEIRS].settings_dict.update(login, NAME="postgres", OPTIONS={"sslmode": "require"})
-    cluster = ApplicationCluster(os.environ.get("RQLITED", BIN + "/rqlited"), folder + "/rqlite")
-    cleanup.callback(cluster.stop)
-    cluster.start()
+    cluster, postgres = start_both(folder, cleanup)
+    connections[THEIRS].settings_dict.update(postgres.django_settings())
     connections[OURS].settings_dict.update(cluster.django_settings())
     if options.mode:
         connections[OURS].settings_dict["OPTIONS"]["transaction_mode"] = options.mode
