@@ -103,7 +103,7 @@ def parse_arguments() -> tuple[str, Options]:
 
 
 def mark_as_imported(db: sqlite3.Connection, options: Options) -> None:
-    """`.app add` chooses settings by the application ID: "RQP" and a letter (src/admin/shell/app_rules.cc)."""
+    """`.app add` chooses settings by the application ID (docs/formats/import-mark.md)."""
     letter = next((name[0] for name, stack in STACKS.items() if stack is options.stack), "n")
     letter = "t" if options.stack is JDBC_WITH_TEXT_TIMES else letter
     mark = b"RQP" + (letter.upper() if options.means_postgresql else letter).encode()

@@ -105,10 +105,16 @@ Result<Stack> parse_stack(std::string_view name) {
   return fail(Errc::BadRequest, "unknown stack " + json_string(name) + "; the stacks are " + joined(kStackNames));
 }
 
+std::optional<ImportMark> import_mark(std::int64_t application_id) {
+  constexpr std::int64_t kPrefix = 0x525150;  // RQP
+  if (application_id / 256 != kPrefix) return std::nullopt;
+  const auto letter = static_cast<char>(application_id % 256);
+  return ImportMark{.letter = lower_letter(letter), .means_postgresql = letter != lower_letter(letter)};
+}
+
 Origin origin_of_data(std::int64_t application_id) {
-  constexpr std::int64_t kImportMark = 0x525150;
-  if (application_id / 256 != kImportMark) return Origin::Unknown;
-  return application_id % 256 == 't' || application_id % 256 == 'T' ? Origin::PostgreSqlForJava : Origin::PostgreSql;
+  const std::optional<ImportMark> mark = import_mark(application_id);
+  return !mark ? Origin::Unknown : mark->letter == 't' ? Origin::PostgreSqlForJava : Origin::PostgreSql;
 }
 
 std::string settings_text(Stack stack, const Application& application) {

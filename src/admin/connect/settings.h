@@ -7,6 +7,7 @@
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -47,8 +48,13 @@ enum class Origin : std::uint8_t {
   Unknown,            // existing data; the text says to keep the options that the application already has
 };
 
-// rqlite-pg-import sets the application ID to "RQP" and a letter for its --for (tools/pgimport/cli.py). That letter is
-// a capital one with --compatibility postgresql. Returns Unknown for any other ID.
+// What rqlite-pg-import has noted in the application ID (docs/formats/import-mark.md).
+struct ImportMark {
+  char letter = 0;  // in lower case
+  bool means_postgresql = false;
+};
+std::optional<ImportMark> import_mark(std::int64_t application_id);
+// Unknown without such a mark.
 Origin origin_of_data(std::int64_t application_id);
 
 struct Application {

@@ -29,7 +29,9 @@ Result<Contents> contents_of_file(const std::string& path) {
   Contents contents;
   RQ_TRY(contents.application_id, connection->number("PRAGMA application_id"));
   RQ_TRY(sql::Statement tables, connection->prepare(kTablesQuery));
-  while (tables.step() == SQLITE_ROW) contents.tables.emplace(tables.text(0));
+  int code = tables.step();
+  for (; code == SQLITE_ROW; code = tables.step()) contents.tables.emplace(tables.text(0));
+  if (code != SQLITE_DONE) return fail(connection->error(code));
   if (contents.tables.empty()) return fail(Errc::BadRequest, "it has no tables; omit --from for an empty database");
   return contents;
 }

@@ -25,16 +25,14 @@ struct ImportKind {
   std::vector<Stack> stacks;  // those that read its encodings
 };
 
-std::optional<ImportKind> import_kind(const Contents& data) {
-  if (connect::origin_of_data(data.application_id) == Origin::Unknown) return std::nullopt;
-  const std::string letter = lower_case(std::string(1, static_cast<char>(data.application_id % 256)));
+ImportKind import_kind(char letter) {
   for (const ImportKind& kind : {ImportKind{'d', "with --for django", {Stack::Django}},
                                  ImportKind{'s', "with --for sqlalchemy", {Stack::SqlAlchemy}},
                                  ImportKind{'j', "with --for jdbc", {Stack::Spring, Stack::Java}},
                                  ImportKind{'t', "with --for jdbc --text-times", {Stack::Spring, Stack::Java}},
                                  ImportKind{'g', "with --for go", {Stack::Gorm, Stack::Go}},
                                  ImportKind{'p', "with --for prisma", {Stack::Prisma}}})
-    if (kind.letter == letter[0]) return kind;
+    if (kind.letter == letter) return kind;
   return ImportKind{
       'n', "without --for", {Stack::Python, Stack::Drizzle, Stack::Kysely, Stack::Knex, Stack::TypeScript}};
 }
@@ -145,12 +143,13 @@ std::vector<std::string> origin_notes(Origin origin, const Contents& data, std::
   const Stack chosen = stack.value_or(Stack::Java);
   if (origin == Origin::Unknown && (chosen == Stack::Java || chosen == Stack::Spring))
     notes.push_back("for Java and Spring: " + std::string(connect::kJavaWarning));
-  const std::optional<ImportKind> kind = import_kind(data);
-  if (!kind) return notes;
-  if (!stack || std::ranges::count(kind->stacks, *stack) == 0)
-    notes.push_back("the data was imported " + std::string(kind->flags) +
+  const std::optional<connect::ImportMark> mark = connect::import_mark(data.application_id);
+  if (!mark) return notes;
+  const ImportKind kind = import_kind(mark->letter);
+  if (!stack || std::ranges::count(kind.stacks, *stack) == 0)
+    notes.push_back("the data was imported " + std::string(kind.flags) +
                     ". A stack that stores times and UUIDs differently will misread them, or not find rows by them");
-  if ((kind->letter == 'd' || kind->letter == 's') && data.application_id % 256 == kind->letter)
+  if ((kind.letter == 'd' || kind.letter == 's') && !mark->means_postgresql)
     notes.emplace_back(
         "the data was imported without --compatibility postgresql, so create each index and constraint on an "
         "expression, such as lower(email), again");

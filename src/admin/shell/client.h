@@ -9,6 +9,7 @@
 #include <thread>
 #include <vector>
 
+#include "shell/json.h"
 #include "web/client.h"
 
 namespace rq::shell {
@@ -36,8 +37,8 @@ class Client {
   // its response, which has the outcome, continues. A second Ctrl-C ends the wait, as does the first if the server
   // cannot cancel.
   Result<web::Response> send_write(web::Request request, Patience patience);
-  // The server is rqlite v10, and must get exactly the requests of its own shell.
-  void assume_v10() { is_v10_ = true; }
+  // By its /status. rqlite v10 must get exactly the requests of its own shell.
+  void recognize_server(const Json& status) { is_v10_ = status["build"]["compiler_command"].text() != "g++"; }
   bool is_v10() const { return is_v10_; }
 
   // As send(), for a route that is not under /d/NAME/.

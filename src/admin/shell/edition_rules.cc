@@ -36,6 +36,7 @@ std::string edition_change_text(const std::string& database, int edition) {
                 "- An unknown name in double quotes will be an error, and no longer a string.\n"
                 "- Clients with read_committed will gain row locks, so their transactions will run concurrently.\n"
                 "  A program that omits FOR UPDATE can then lose updates.\n"
+                "- Beside those, a serializable transaction can fail and need a retry, even after BEGIN IMMEDIATE.\n"
               : " will change from edition 2 to edition 1:\n"
                 "- Clients with the option edition=2, as printed by .app add, will be refused.\n"
                 "- Foreign keys will no longer be enforced. If they stay on, DROP TABLE will run ON DELETE actions.\n"

@@ -249,6 +249,7 @@ void Session::run_restore(const std::string& argument) {
   if (!input) return error(input.error());
   const auto status = request_json({.method = "GET", .target = "status"}, StatusForm::Colon);
   if (!status) return;
+  client_.recognize_server(*status);
   const bool limits_text = !is_image && status->has("memory");  // rqlite v10 has neither the field nor a limit
   if (!is_image) {
     if (offline || (limits_text && (*input)->text_size() > kLoadedTextMax))
@@ -277,7 +278,7 @@ void Session::run_restore(const std::string& argument) {
   if (limits_text && response->status == 413 && effect_of(*response) == WriteEffect::None)
     return restore_through_file(path, encoding, offline);
   report_restore(*response, path, is_image);
-  if (!failed_ && status->has("memory")) check_loaded_data();
+  if (!failed_) check_loaded_data();
 }
 
 void Session::report_restore(const web::Response& response, const std::string& path, bool is_image) {
@@ -325,7 +326,8 @@ void Session::run_boot(const std::string& argument) {
   }
   if (const std::string_view warning = response->header("X-Rqlite-Warning"); !warning.empty()) note(warning);
   print("Node booted successfully.\n");
-  if (Json::parse(status->body).value_or(Json()).has("memory")) check_loaded_data();
+  client_.recognize_server(Json::parse(status->body).value_or(Json()));
+  check_loaded_data();
 }
 
 }  // namespace rq::shell

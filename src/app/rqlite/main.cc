@@ -122,8 +122,7 @@ std::size_t history_lines() {
 // Piped input behaves as with rqlite v10's shell. A server that is not rqlite++ gets exactly its requests, and a user
 // who may not use /db/request gets its 401, although a session would run some statements. It has no table grants.
 bool pipes_into_session(const web::Response& status, Client& client) {
-  const auto facts = Json::parse(status.body);
-  if (status.status == 200 && (!facts || (*facts)["build"]["compiler_command"].text() != "g++")) client.assume_v10();
+  if (status.status == 200) client.recognize_server(Json::parse(status.body).value_or(Json()));
   if (client.is_v10()) return false;
   const auto empty = client.send({.method = "POST", .target = "db/request", .body = "[]", .repeatable = true});
   return !empty || empty->status != 401 || empty->header("X-Rqlite-Cause") == "table-grants";

@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <string_view>
 #include <system_error>
+#include <utility>
 
 #include "base/strings.h"
 #include "text/decoder.h"
@@ -61,18 +62,28 @@ Result<AgeKeys> parse_age_keys(std::string_view text) {
   return AgeKeys(keys);
 }
 
+struct KeyFile {
+  std::string text;
+  AgeKeys keys;
+};
+
+Result<KeyFile> read_and_parse(const std::string& path) {
+  Result<std::string> text = read_key_file(path);
+  Result<AgeKeys> keys = text ? parse_age_keys(*text) : fail(text.error());
+  if (!keys) return fail(keys.error().code, "key_file " + path + " " + keys.error().detail);
+  return KeyFile{*std::move(text), *std::move(keys)};
+}
+
 }  // namespace
 
 Result<AgeKeys> read_age_keys(const std::string& path) {
-  RQ_TRY(const std::string text, read_age_key_text(path));
-  return parse_age_keys(text);
+  RQ_TRY(const KeyFile file, read_and_parse(path));
+  return file.keys;
 }
 
 Result<std::string> read_age_key_text(const std::string& path) {
-  Result<std::string> text = read_key_file(path);
-  if (const Result<AgeKeys> keys = text ? parse_age_keys(*text) : fail(text.error()); !keys)
-    return fail(keys.error().code, "key_file " + path + " " + keys.error().detail);
-  return text;
+  RQ_TRY(const KeyFile file, read_and_parse(path));
+  return file.text;
 }
 
 Result<std::string> generate_age_key_text() {
