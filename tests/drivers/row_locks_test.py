@@ -152,7 +152,7 @@ def test_unusual_writes_are_not_lost():
 
 
 def test_whatever_needs_more_than_rows_takes_the_exclusive_lock():
-    alone = ("BEGIN IMMEDIATE", "VACUUM", "ALTER TABLE t ADD w", "PRAGMA row_locks=ON")
+    alone = ("BEGIN IMMEDIATE", "VACUUM", "ALTER TABLE t ADD w", "PRAGMA user_version=1")
     play_each(
         *(f"a: {ONE} | x: {sql} -> waits | a: {TWO} | a: COMMIT | x: resumes | x: {VALUES} -> 1 1 0" for sql in alone),
         f"x: BEGIN IMMEDIATE | x: {ONE} | a: {TWO} -> waits | x: COMMIT | a: resumes | a: COMMIT",
@@ -217,6 +217,7 @@ def test_only_a_schema_statement_with_an_effect_waits_for_a_job():
         "CREATE TABLE IF NOT EXISTS main.[T](other)",
         'CREATE VIEW IF NOT EXISTS "view" AS SELECT 1; DROP INDEX IF EXISTS absent',
         "CREATE UNIQUE INDEX IF NOT EXISTS t ON late(parent) -> !already a table",
+        "PRAGMA row_locks=ON",
     )
     with_effect = ("CREATE TABLE IF NOT EXISTS u(k)", "DROP VIEW IF EXISTS VIEW", "PRAGMA row_locks=OFF")
     with Database(2) as db, db.case(SCHEMA):

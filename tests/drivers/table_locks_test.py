@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Serial transactions beside those with row locks, in edition 2. Database.play() explains the scripts."""
+"""Serial transactions, schema changes and other table locks beside row locks, in edition 2. Database.play() explains the scripts."""
 
 import contextlib
 import random
+import re
 import sqlite3
 import threading
 
@@ -48,13 +49,121 @@ def test_the_serial_transaction_gives_way_in_a_deadlock():
     )
 
 
-def test_an_idle_job_survives_serial_transactions_but_not_a_schema_change():
-    with Database(1, ["-tx-turn-timeout=200ms"], edition=2) as db, db.case(SCHEMA):
-        db.play(f"a: {JOB} | {BEGIN} | s: {OTHER_JOB} -> waits")
-        wait_for(lambda: min(one["elapsed_ms"] for one in db.transactions()) > 800, "several times the timeout")
-        db.play(f"a: COMMIT | s: resumes | s: ROLLBACK | a: {JOB} | x: CREATE TABLE u(k)")
-        error = in_background(db["a"].commit).exception(HANG_SECONDS)
-        assert isinstance(error, rqlitepp.OperationalError) and error.retryable, error
+def test_an_idle_job_survives_everything_that_waits_for_it():
+    others = (
+        f"{BEGIN} | s: {OTHER_JOB}",
+        "s: ALTER TABLE job ADD w",
+        "s: VACUUM",
+        f"d: {ONE} | d: CREATE TABLE u(k)",
+        f"s: UPDATE job SET v = '{'x' * 2**20}' WHERE id = 2",  # too large for a trial run
+    )
+    with Database(1, ["-tx-turn-timeout=50ms"], edition=2) as db:
+        for other in others:
+            with db.case(SCHEMA):
+                db.play(f"a: {JOB} | {other} -> waits")
+                wait_for(lambda: min(one["elapsed_ms"] for one in db.transactions()) > 300, "several timeouts")
+                db.play(f"b: {TWO} | b: COMMIT | x: INSERT INTO job VALUES(3, 0) | a: COMMIT | {other[0]}: resumes")
+
+
+def test_each_use_of_the_exclusive_lock_is_counted_and_explained():
+    def counts():
+        lines = db.node.request("GET", "/metrics")[1]
+        return dict(re.findall(r'^rqlite_exclusive_locks_total\{.*reason="(\w+)".*\} ([1-9]\d*)$', lines, re.M))
+
+    def causes():
+        return [one for one in db.node.json("GET", "/activity/slow")["causes"] if one["kind"] == "exclusive_lock"]
+
+    with Database(1, edition=2) as db, db.case(SCHEMA):
+        before = counts()
+        db.play(f"x: ALTER TABLE t ADD w | b: CREATE TABLE u(k) | b: COMMIT | {BEGIN} | s: {ONE} | s: COMMIT")
+        assert counts() == before
+        db.play(f"x: VACUUM | a: {JOB} | b: {ONE} | b: DROP TABLE u -> waits")
+        assert counts() == {**before, "vacuum": "1", "schema_change": "1"}
+        cause = next(one for one in wait_for(causes, "the record", HANG_SECONDS) if "schema change" in one["summary"])
+        assert cause["statements"] == ["DROP TABLE u"], cause
+        db.play("a: COMMIT | b: resumes | b: COMMIT")
+
+
+def test_a_schema_change_waits_only_for_jobs_on_its_tables():
+    new = "INSERT INTO job(v) VALUES(7) RETURNING id"
+    rebuild = """CREATE TABLE n(id INTEGER PRIMARY KEY, v) | m: INSERT INTO n SELECT * FROM t | m: DROP TABLE t
+        m: ALTER TABLE n RENAME TO t | m: PRAGMA foreign_key_check -> none"""
+    beside = (
+        "x: CREATE INDEX i ON t(v) | x: ANALYZE | x: PRAGMA optimize | x: PRAGMA user_version = 3 | x: DROP INDEX i",
+        "x: CREATE TABLE u AS SELECT v FROM job | x: SELECT v FROM u -> 0 0",
+        "x: CREATE TRIGGER g AFTER UPDATE ON t BEGIN DELETE FROM child; END | x: CREATE VIRTUAL TABLE f USING fts5(k)",
+        *(f"m: {begin} | m: {rebuild} | m: COMMIT" for begin in ("BEGIN", "BEGIN IMMEDIATE", "BEGIN DEFERRED")),
+        f"m: PRAGMA migration_timeout = 600000 | m: BEGIN | m: {ONE} | m: {rebuild} | m: COMMIT",
+    )
+    behind = ("CREATE TABLE u(k REFERENCES job)", "CREATE INDEX i ON job(v)", "ALTER TABLE job RENAME v TO w")
+    play_each(
+        *(f"a: {new} -> 3 | {other} | b: {new} -> 4 | a: {JOB} | a: {ONE} | a: COMMIT | b: COMMIT" for other in beside),
+        *(f"a: {JOB} | x: {sql} -> waits | y: {ONE} | a: COMMIT | x: resumes" for sql in behind),
+        f"""a: {JOB} | b: ALTER TABLE t ADD w | a: COMMIT -> waits | x: {OTHER_JOB} -> waits | b: COMMIT | a: resumes
+        x: resumes -> 1""",
+        f"""a: {JOB} | b: ALTER TABLE t ADD w | b: ALTER TABLE job ADD w -> waits | x: INSERT INTO child VALUES(2)
+        a: COMMIT | b: resumes | b: COMMIT | x: SELECT v, w FROM job -> 1,None 0,None""",
+        f"""a: {JOB} | x: CREATE TRIGGER g AFTER UPDATE ON t BEGIN INSERT INTO child VALUES(2); END | a: {ONE}
+        a: COMMIT | x: SELECT * FROM child -> 2""",
+    )
+
+
+def test_a_script_and_a_typo_need_no_exclusive_lock():
+    with Database(2, edition=2) as db, db.case(SCHEMA):
+        db.play(f"a: {JOB}")
+        db.node.execute("CREATE TABLE u(k); INSERT INTO u SELECT v FROM job; CREATE INDEX i ON u(k)", ONE)
+        assert "no such column" in db.node.request("POST", "/db/execute?transaction", [ONE, "UPDATE t SET typo = 1"])[1]
+        db.play("a: COMMIT | x: SELECT k FROM u -> 0 0 | x: SELECT v FROM t -> 1 0")
+
+
+def test_a_locking_clause_in_a_subquery_locks_its_rows():
+    first = "SELECT id FROM job ORDER BY -v, id LIMIT 1 FOR UPDATE"
+    free_rows = {  # of job, and of t
+        f"SELECT * FROM ({first}) o LEFT JOIN t ON t.id = o.id": ("2", "1 2"),
+        f"SELECT * FROM ({first}) o LEFT JOIN t ON t.id = o.id FOR UPDATE": ("2", "2"),
+        f"SELECT * FROM ({first} OF job) o JOIN t ON t.id = o.id FOR SHARE OF o": ("2", "1 2"),
+        f"WITH n AS ({first} SKIP LOCKED) UPDATE t SET v = 1 FROM n WHERE t.id = n.id + 1": ("2", "1"),
+        f"WITH n AS MATERIALIZED ({first}) SELECT * FROM n a, n b": ("2", "1 2"),
+        f"UPDATE job SET v = 0 WHERE v = 9 AND id IN ({first} SKIP LOCKED) OR id = 1": ("2", "1 2"),
+        f"INSERT INTO child {first} SKIP LOCKED": ("2", "1 2"),
+        f"SELECT ({first}), (SELECT v FROM t WHERE id = 2 FOR SHARE)": ("2", "1"),
+        "SELECT * FROM t WHERE id IN (SELECT id FROM job FOR UPDATE)": ("none", "1 2"),
+        "SELECT * FROM t WHERE id = 2 AND EXISTS (SELECT 1 FROM job WHERE id = t.id FOR UPDATE)": ("1", "1 2"),
+        "SELECT * FROM jobs WHERE id = 2 FOR UPDATE": ("1", "1 2"),
+        "SELECT * FROM jobs JOIN t USING(id) WHERE id = 2 FOR UPDATE OF t": ("1 2", "1"),
+        "SELECT * FROM job, json_each('[2]') j WHERE job.id = j.value FOR UPDATE": ("1", "1 2"),
+    }
+    whole_table = ["SELECT count(*) FROM job FOR UPDATE", "SELECT id FROM job UNION SELECT 3 FOR UPDATE"]
+    whole_table += ["SELECT id FROM job FOR UPDATE OF typo", f"WITH unused AS ({first}) SELECT * FROM job"]
+    with Database(2, edition=2) as db, db.case(SCHEMA + "; CREATE VIEW jobs AS SELECT * FROM job"):
+        for sql, (jobs, others) in free_rows.items():
+            db.play(f"""a: {sql} | b: SELECT id FROM job FOR UPDATE SKIP LOCKED -> {jobs}
+                b: SELECT id FROM t FOR UPDATE SKIP LOCKED -> {others} | a: ROLLBACK | b: COMMIT""")
+        for sql in whole_table:
+            db.play(f"""a: {sql} | b: {ONE} | b: INSERT INTO job(v) VALUES(0) -> waits | a: COMMIT | b: resumes
+                a: {sql} -> waits | b: ROLLBACK | a: resumes | a: COMMIT""")
+
+
+def test_the_limits_of_a_row_transaction_do_not_depend_on_the_tables_that_reference_it():
+    children = "".join(f"; CREATE TABLE c{i}(t REFERENCES t)" for i in range(100))
+    rows = "WITH RECURSIVE n(id) AS (SELECT 3 UNION ALL SELECT id + 1 FROM n LIMIT 25000) SELECT id, 0 FROM n"
+    with Database(1, edition=2) as db, db.case(SCHEMA + children):
+        db.play(f"a: {JOB} | b: INSERT INTO t {rows} | b: DELETE FROM t WHERE id > 2 | b: COMMIT")
+        for name, begin in (("b", "BEGIN"), ("s", "BEGIN IMMEDIATE")):
+            db[name].execute(begin)
+            db[name].executemany("INSERT INTO t(v) VALUES(?)", [[i] for i in range(10_000)])
+            db[name].commit()
+        db.play("a: COMMIT | x: SELECT count(*) FROM t -> 20002")
+
+
+def test_a_transaction_that_keeps_catching_up_locks_only_its_table():
+    large = "UPDATE t SET v = randomblob(4000000) WHERE id = 1"
+    with Database(1, edition=2) as db, db.case(SCHEMA):
+        db.play(f"a: {JOB} | b: {large}")
+        for _ in range(17):  # each time, it applies its 4 MB to a new view
+            db.play(f"x: {TWO} | b: SELECT v FROM t WHERE id = 2")
+        db.play(f"""b: SELECT v FROM t WHERE id = 2 -> 17 | x: {TWO} -> waits | c: {OTHER_JOB} | c: COMMIT | b: COMMIT
+            x: resumes -> 18 | a: COMMIT""")
 
 
 def test_a_canceled_concurrent_commit_delays_no_later_one():

@@ -4,6 +4,7 @@
 
 #include "base/letters.h"
 #include "sql/statements.h"
+#include "transaction/exclusive_uses.h"
 
 namespace rq::console {
 namespace {
@@ -47,6 +48,16 @@ const char* lock_advice(const Expense& one) {
   return "most of that time was spent in the last statement; make it faster";
 }
 
+Diagnosis diagnose_exclusive_lock(const Expense& one, const std::string& waited) {
+  using Uses = transaction::ExclusiveUses;
+  const auto* const found = std::ranges::find(Uses::kReasons, one.reason(), &Uses::Description::name);
+  const Uses::Description& reason = found != Uses::kReasons.end() ? *found : Uses::kReasons.back();
+  return {one, "exclusive_lock",
+          "Exclusive lock: " + waited + " in the " + rounded_time(one.time_us()) + " for which it was needed by " +
+              std::string(reason.cause),
+          std::string(reason.advice)};
+}
+
 Diagnosis diagnose_expense(const Expense& one) {
   const std::string waited = "writers waited " + rounded_time(one.waited_us());
   // The longest includes its time before the first sample or waiter, and the sum does not.
@@ -58,6 +69,7 @@ Diagnosis diagnose_expense(const Expense& one) {
             "Lock holder: " + waited + " for transactions that held " + (has_rows ? "row locks" : "the write lock") +
                 " for " + held,
             lock_advice(one)};
+  if (one.kind() == Expense::EXCLUSIVE) return diagnose_exclusive_lock(one, waited);
   if (one.kind() == Expense::LONG_WRITE)
     return {one, "long_write", "Long write: " + waited + " while it ran for " + held,
             "add an index, or change fewer rows at a time, as .backfill does"};
@@ -101,7 +113,7 @@ std::uint64_t cost_us(const Expense& expense) {
 
 void add_expense(pb::Workload& sum, const Expense& more) {
   for (Expense& one : *sum.mutable_expenses()) {
-    if (one.kind() != more.kind() || one.user() != more.user() ||
+    if (one.kind() != more.kind() || one.user() != more.user() || one.reason() != more.reason() ||
         !std::ranges::equal(one.statements(), more.statements()))
       continue;
     if (!more.plan().empty() && (one.plan().empty() || more.max_us() > one.max_us())) one.set_plan(more.plan());
@@ -135,7 +147,9 @@ void add_workload(pb::Workload& sum, const pb::Workload& more, int expenses_max)
 void keep_worst(pb::Workload& workload, int expenses_max) {
   auto& all = *workload.mutable_expenses();
   std::sort(all.pointer_begin(), all.pointer_end(),
-            [](const Expense* a, const Expense* b) { return cost_us(*a) > cost_us(*b); });
+            [](const Expense* a, const Expense* b) {
+              return std::pair(cost_us(*a), b->kind()) > std::pair(cost_us(*b), a->kind());
+            });
   if (all.size() > expenses_max) all.DeleteSubrange(expenses_max, all.size() - expenses_max);
 }
 

@@ -38,6 +38,14 @@ Expense holder_expense(const TransactionFacts& holder, std::uint64_t interval_us
   return out;
 }
 
+Expense exclusive_expense(const transaction::ExclusiveUses::Use& use, std::uint64_t interval_us, std::size_t waiters) {
+  Expense out = sampled_expense(Expense::EXCLUSIVE, interval_us, waiters);
+  out.set_user(use.user);
+  out.set_reason(std::string(transaction::ExclusiveUses::kReasons.at(static_cast<std::size_t>(use.reason)).name));
+  if (!use.sql.empty()) out.add_statements(sql::shape_of(use.sql, Statements::kTextBytes).text);
+  return out;
+}
+
 // SQLite carries out some PRAGMAs while it compiles them, even for EXPLAIN.
 bool has_query_plan(std::string_view sql) {
   using enum sql::Verb;
@@ -69,6 +77,8 @@ WorkloadMeter::Seen WorkloadMeter::sample(std::chrono::nanoseconds interval) {
     add_expense(sum_, expense);
     if (expense.max_us() > seen.holder.max_us()) seen.holder = std::move(expense);
   }
+  if (const auto use = store_.row_locks().exclusive_uses().oldest())
+    add_expense(sum_, exclusive_expense(*use, interval_us, waits.for_write_lock + waits.for_rows.size()));
   const bool has_long_write = sample_long_write(waits, queued, interval_us);
   if (!has_long_write && queued > 0) add_expense(sum_, sampled_expense(Expense::COMMITS, interval_us, queued));
   keep_worst(sum_, kExpensesSummed);

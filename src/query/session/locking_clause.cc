@@ -73,17 +73,19 @@ void for_each_clause(std::string_view statement, Visit visit) {
   const auto same = [](char a, char b) { return lower_letter(a) == b; };
   if (std::ranges::search(statement, std::string_view("for"), same).empty()) return;
   std::string_view before = ",";
-  std::vector<bool> selects{false};  // for each open parenthesis; in a type's name, `for share` is two more words
+  // The last SELECT within each open parenthesis. In a type's name, `for share` is two more words.
+  std::vector<std::optional<std::size_t>> selects(1);
   for (sql::TokenCursor tokens(statement); !tokens.at_end();) {
     const std::string_view token = tokens.token();
     const std::size_t begin = tokens.begin();
     tokens.advance();
-    if (token == "(") selects.push_back(false);
+    if (token == "(") selects.emplace_back();
     if (token == ")" && selects.size() > 1) selects.pop_back();
-    if (equal_but_case(token, "select")) selects.back() = true;
+    if (equal_but_case(token, "select")) selects.back() = begin;
     const bool may_begin = equal_but_case(token, "for") && selects.back() && !precedes_a_name(before);
     if (std::optional<Clause> clause = may_begin ? take_clause(tokens, begin) : std::nullopt) {
       clause->details.set_is_complex(selects.size() > 1);
+      clause->details.set_select_at(static_cast<std::uint32_t>(*selects.back()));
       visit(*clause);
     }
     before = token;
@@ -102,11 +104,13 @@ Locking locking_of(std::string_view statement) {
 
 Details locking_details(std::string_view statement) {
   Details details;
-  int count = 0;
+  std::vector<Details> clauses;
   for_each_clause(statement, [&](const Clause& clause) {
-    details = clause.details;
-    details.set_is_complex(++count > 1 || (details.is_complex() && !may_be_claim(statement, clause)));
+    details = clauses.emplace_back(clause.details);
+    details.set_is_complex(clauses.size() > 1 || (details.is_complex() && !may_be_claim(statement, clause)));
   });
+  if (std::ranges::count(clauses, details.wait(), &Details::wait) == std::ssize(clauses))
+    details.mutable_clauses()->Add(clauses.begin(), clauses.end());
   return details;
 }
 

@@ -30,7 +30,7 @@ struct CachedStatement {
   std::size_t tail_at = 0;
   std::size_t bytes = 0;
   std::uint32_t marks = 0;
-  unsigned variant = 0;  // rq_compile_variant() when it was compiled
+  std::uint64_t variant = 0;  // rq_compile_variant() when it was compiled
   bool on_loan = false;
   bool kept = false;  // in the cache's list
   std::shared_ptr<ColumnPlan> plan;
@@ -47,20 +47,21 @@ struct Connection::Cache {
         memory(options.statement_memory) {}
   ~Cache() { clear(); }
 
-  CachedStatement* find(std::string_view text, unsigned variant) {
+  auto& texts_of(std::uint64_t variant) { return by_text[variant % RQ_COMPILE_VARIANTS]; }
+  CachedStatement* find(std::string_view text, std::uint64_t variant) {
     if (!order.empty() && order.front()->variant == variant && order.front()->text == text)
       return order.front()->on_loan ? nullptr : order.front();
-    const auto found = by_text[variant].find(text);
-    if (found == by_text[variant].end() || found->second->on_loan) return nullptr;
+    const auto found = texts_of(variant).find(text);
+    if (found == texts_of(variant).end() || found->second->on_loan || found->second->variant != variant) return nullptr;
     order.splice(order.begin(), order, found->second->place);
     return found->second;
   }
   void keep(CachedStatement* entry) {
-    if (count_max == 0 || entry->bytes > bytes_max || by_text[entry->variant].contains(entry->text)) return;
+    if (count_max == 0 || entry->bytes > bytes_max || texts_of(entry->variant).contains(entry->text)) return;
     order.push_front(entry);
     entry->place = order.begin();
     entry->kept = true;
-    by_text[entry->variant].emplace(entry->text, entry);
+    texts_of(entry->variant).emplace(entry->text, entry);
     count(entry->bytes);
     for (auto oldest = order.end(); oldest != order.begin() && is_full();) {
       --oldest;
@@ -72,7 +73,7 @@ struct Connection::Cache {
     }
   }
   void drop(CachedStatement* entry) {
-    by_text[entry->variant].erase(entry->text);
+    texts_of(entry->variant).erase(entry->text);
     order.erase(entry->place);
     count(0 - entry->bytes);
     entry->kept = false;
@@ -245,7 +246,7 @@ Result<Statement> Connection::prepare(std::string_view sql, Reuse reuse) {
     reuse = Reuse::Fresh;
   else
     sql = sql.substr(0, sql.find('\0'));
-  const unsigned variant = rq_compile_variant(db_);
+  const std::uint64_t variant = rq_compile_variant(db_);
   if (reuse == Reuse::Cached) {
     if (CachedStatement* cached = cache_->find(sql, variant)) {
       cached->on_loan = true;

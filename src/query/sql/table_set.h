@@ -2,6 +2,7 @@
 #pragma once
 
 #include <initializer_list>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -37,21 +38,42 @@ class TableSet {
   std::vector<std::string> names_;
 };
 
+struct TableLocks {
+  TableSet used = {}, written = {};
+
+  static TableLocks everything() { return {TableSet::all(), TableSet::all()}; }
+  void add(const TableLocks& other) { used.add(other.used), written.add(other.written); }
+  bool covers(const TableLocks& other) const { return used.contains(other.used) && written.contains(other.written); }
+  bool conflicts_with(const TableLocks& other) const { return written.meets(other.used) || other.written.meets(used); }
+  bool operator==(const TableLocks&) const = default;
+};
+
 struct TableUse {
   TableSet used;     // read or changed
   TableSet written;  // of these: may be changed
   // An INSERT has RETURNING, and its table has an INTEGER PRIMARY KEY.
   bool returns_new_key = false;
   bool generates_rowid = false;  // an INSERT that leaves the rowid to SQLite
+  // Only if it uses all tables, as a schema change does. If nothing commits meanwhile, other tables than these may have
+  // uncommitted changes (docs/design/0040-table-locks.md#schema-changes).
+  std::optional<TableLocks> scope = std::nullopt;
 
   static TableUse everything() { return {TableSet::all(), TableSet::all()}; }
+  TableLocks locks() const { return scope ? *scope : TableLocks{used, written}; }
+  void lock_everything() { used.add_all(), scope = TableLocks::everything(); }
   void add(const TableUse& other) {
+    if (scope || other.scope) {
+      scope = locks();
+      scope->add(other.locks());
+    }
     used.add(other.used);
     written.add(other.written);
     returns_new_key = returns_new_key || other.returns_new_key;
     generates_rowid = generates_rowid || other.generates_rowid;
   }
-  bool covers(const TableUse& other) const { return used.contains(other.used) && written.contains(other.written); }
+  bool covers(const TableUse& other) const {
+    return used.contains(other.used) && written.contains(other.written) && (!scope || scope->covers(other.locks()));
+  }
   bool operator==(const TableUse&) const = default;
 };
 

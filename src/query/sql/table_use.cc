@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "base/strings.h"
+#include "sql/script_scope.h"
 #include "sql/short_reads.h"
 #include "sql/statement_facts.h"
 #include "sql/tuning.h"
@@ -103,6 +104,16 @@ class Names {
     return out;
   }
 
+  // Without the further tables of those that look at all.
+  TableSet resolve_known(const TableSet& heard) const {
+    TableSet out;
+    for (const std::string& name : heard.names()) {
+      const TableSet behind = resolve(TableSet{name});
+      behind.is_all() ? out.add(name) : out.add(behind);
+    }
+    return out;
+  }
+
  private:
   void resolve(const std::string& name, TableSet& out) const {
     if (name == "sqlite_master") return out.add(kSchemaTable);
@@ -157,14 +168,17 @@ TableUse find(Connection& connection, std::string_view sql, TableUses::Place pla
   if ((examine(sql) & kAnything) != 0) return TableUse::everything();
   const Names names(connection.handle());
   TableUse use;
+  TableSet named;
   while (!sql.empty()) {
     Listener listener(connection);
     const Result<Statement> statement = connection.prepare(sql, Connection::Reuse::Fresh);
     if (!statement) return TableUse::everything();
     if ((statement->marks() & kMarkRunsSql) != 0 && (place == TableUses::Place::Log || !statement->read_only()))
       return TableUse::everything();
-    use.used.add(names.resolve(listener.heard().used));
-    use.used.add(names.resolve(opened_by(*statement)));
+    for (const TableSet& tables : {listener.heard().used, opened_by(*statement)}) {
+      use.used.add(names.resolve(tables));
+      if (!listener.heard().used.is_all()) named.add(tables);
+    }
     // The first use of a virtual table on a connection also compiles the writes of its module.
     const TableSet written = statement->empty() || statement->read_only() ? TableSet() : listener.heard().written;
     use.written.add(names.resolve(written));
@@ -176,6 +190,19 @@ TableUse find(Connection& connection, std::string_view sql, TableUses::Place pla
     if (!statement->empty() && rq_generates_rowid(statement->handle()) != 0) use.generates_rowid = true;
     sql = statement->tail();
   }
+  if (!use.used.is_all() || use.written.is_all()) return use;
+  use.scope = {.used = names.resolve_known(named), .written = use.written};
+  use.scope->used.add(use.written);
+  return use;
+}
+
+TableUse everything_within_scope(Connection& connection, const pb::Request& request) {
+  TableUse use = TableUse::everything();
+  std::optional<TableLocks> scope = request.load() ? std::nullopt : scope_of_script(connection, request);
+  if (!scope) return use;
+  const TableSet written = Names(connection.handle()).resolve(scope->written);
+  scope->add({written, written});
+  if (!written.meets({kSchemaTable})) use.scope = std::move(scope);
   return use;
 }
 
@@ -215,6 +242,11 @@ TableUse TableUses::of(std::string_view sql) {
 }
 
 TableUse TableUses::of(const pb::Request& request) {
+  TableUse use = of_statements(request);
+  return use.written.is_all() && follow_schema() ? everything_within_scope(connection_, request) : use;
+}
+
+TableUse TableUses::of_statements(const pb::Request& request) {
   if (request.statements_size() == 1) return of(request.statements(0).sql());
   sqlite3* const db = connection_.handle();
   const unsigned own = rq_cascade_settings(db);
@@ -227,7 +259,7 @@ TableUse TableUses::of(const pb::Request& request) {
     if (use.written.is_all()) break;
   }
   rq_set_cascade_settings(db, own);
-  return use;
+  return use.written.is_all() ? TableUse::everything() : use;
 }
 
 }  // namespace rq::sql

@@ -7,6 +7,7 @@
 //   - virtual tables that look at others (full text with external content, fts5vocab, dbstat), and unknown modules;
 //   - writes that call a function which may run SQL of its own (function_sql.h);
 //   - what doesn't compile: it may when its turn comes.
+// Most of these have a narrower TableUse::scope, if they only read or if the whole request is given (script_scope.h).
 //
 // Threads: the connection's. The answer holds for the schema that the connection sees (its transaction's, if it is in
 // one); whoever uses it later must know that no schema change came between (transaction/gate.h does).
@@ -34,6 +35,7 @@ class TableUses {
 
  private:
   Result<> follow_schema();
+  TableUse of_statements(const pb::Request& request);
 
   Connection& connection_;
   const Place place_;

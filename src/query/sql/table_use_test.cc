@@ -44,6 +44,16 @@ class TableUseTest : public ::testing::Test {
     EXPECT_EQ(use.used, used) << names(use.used);
     EXPECT_EQ(use.written, written) << names(use.written);
   }
+  // The written tables, and after a bar the others that it uses.
+  std::string scope_of(const char* sql) {
+    pb::Request request;
+    request.add_statements()->set_sql(sql);
+    const TableLocks locks = uses_->of(request).locks();
+    TableSet only_used;
+    for (const std::string& name : locks.used.names())
+      if (!locks.written.meets({name})) only_used.add(name);
+    return locks.used.is_all() ? "all" : names(locks.written) + "| " + names(only_used);
+  }
   static std::string names(const TableSet& set) {
     std::string out = set.is_all() ? "all" : "";
     for (const std::string& name : set.names()) out += name + " ";
@@ -53,6 +63,31 @@ class TableUseTest : public ::testing::Test {
   std::unique_ptr<Connection> connection_;
   std::unique_ptr<TableUses> uses_;
 };
+
+TEST_F(TableUseTest, AScriptHasTheScopeOfWhatItDefinesAndWrites) {
+  run("CREATE INDEX [on] ON log(what)");
+  for (const auto& [sql, scope] : std::map<const char*, const char*>{
+           {"CREATE UNIQUE INDEX IF NOT EXISTS main.i ON \"B\"(v)", "b | "},
+           {"CREATE TABLE n(a, log REFERENCES 'Parent'(id)) STRICT", "n | parent "},
+           {"ALTER TABLE a RENAME TO c; ALTER TABLE b RENAME v TO w", "a b c | "},
+           {"DROP INDEX IF EXISTS \"ON\"; DROP TRIGGER main.tr; DROP VIEW seen", "log seen with_trigger | "},
+           {"CREATE TRIGGER t AFTER INSERT ON b BEGIN SELECT 1; DELETE FROM log; END", "b | "},
+           {"CREATE TRIGGER t AFTER INSERT ON b BEGIN SELECT 1; DELETE FROM log; END; REPLACE INTO b DEFAULT VALUES",
+            "b log | "},
+           {"CREATE TABLE n(v); INSERT INTO n SELECT v FROM a; PRAGMA user_version = 2; ANALYZE", "n | "},
+           {"ALTER TABLE child RENAME TO n; UPDATE OR FAIL n SET id = 1", "child grandchild n | parent "},
+           {"INSERT INTO with_trigger VALUES(typo)", "child grandchild log parent with_trigger | strict_child "},
+           {"PRAGMA foreign_keys = OFF; DROP TABLE outside", "a outside | "},
+           {"PRAGMA foreign_key_check", "| "},
+           {"INSERT INTO log SELECT term FROM words, b", "log | b words "},
+           {"PRAGMA foreign_keys = OFF", "all"},
+           {"CREATE TABLE n(v); VACUUM", "all"},
+           {"CREATE TABLE n(v); DELETE FROM sqlite_sequence", "all"},
+           {"CREATE TABLE n(v); UPDATE sqlite_master SET sql = ''", "all"},
+           {"CREATE TEMP TRIGGER t AFTER INSERT ON b BEGIN SELECT 1; END", "all"},
+           {"CREATE VIRTUAL TABLE n USING rtree(id, x, y)", "all"}})
+    EXPECT_EQ(scope_of(sql), scope) << sql;
+}
 
 TEST_F(TableUseTest, ATableCountsIfOnlyAJoinUsesItsColumns) {
   expect("INSERT INTO log SELECT a.v FROM a JOIN b USING(v)", {"a", "b", "log"}, {"log"});

@@ -8,6 +8,10 @@ struct FKey;
 struct Expr;
 struct Parse;
 struct Select;
+struct SelectDest;
+struct Trigger;
+struct TriggerStep;
+struct sqlite3_vtab;
 struct Table;
 struct Vdbe;
 struct VdbeOp;
@@ -28,8 +32,13 @@ static int check_read(struct Vdbe* vdbe, const struct VdbeOp* op);
 static int choose_rowid(struct Vdbe* vdbe, const struct VdbeOp* op);
 static int report_key_probe(struct Vdbe* vdbe, const struct VdbeOp* op);
 static void report_rowid_probe(struct Vdbe* vdbe, const struct VdbeOp* op);
-static void report_returned_row(struct Vdbe* vdbe, const struct VdbeOp* op);
-static int add_row_keys(struct Parse* parse, struct Select* select);
+static int update_virtual_table(struct sqlite3* db, struct sqlite3_vtab* table, int count, struct sqlite3_value** values,
+                                long long* rowid);
+static struct Select* mark_locking_clause(struct Parse* parse, const char* keyword, struct Select* select);
+static int has_locking_clause(const struct Select* select);
+static int code_locking_query(struct Parse* parse, struct Select* select, struct SelectDest* destination);
+static void check_locking_clauses(struct Parse* parse);
+static void code_trigger_locks(struct Parse* parse, const struct Trigger* trigger, const struct TriggerStep* step);
 static int filter_claim(struct Parse* parse, const struct Expr* where);
 static void filter_row(struct sqlite3_context* context, int count, struct sqlite3_value** values);
 static int hook_needs_each_row(const struct sqlite3* db);
@@ -122,6 +131,8 @@ static float with_nan_of_x86(float result, float x, float y) {
 #include "read_locks.inc"
 #include "writeback.inc"
 #include "row_locks.inc"
+#include "row_queries.inc"
+#include "row_triggers.inc"
 #include "passive_hook.inc"
 
 static void take_the_place(const char* name, int arguments, void (*ours)(sqlite3_context*, int, sqlite3_value**)) {

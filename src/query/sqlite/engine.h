@@ -243,19 +243,37 @@ const rq_read_policy* rq_restrict_reads(const rq_read_policy* policy);
  * AUTOINCREMENT. */
 void rq_each_read_table(sqlite3_stmt* statement, void (*see)(void* context, const char* table), void* context);
 
-/* Row locks (row_locks.inc). A statement may run only in the mode in which it was compiled. */
+/* Row locks (row_locks.inc, row_queries.inc, row_triggers.inc). A statement may run only in the mode in which it was
+** compiled, and with the same clauses. */
 enum {
-  RQ_ROWS_APPLY = 1, /* repeats a row change: foreign keys are deferred, and have no actions */
+  RQ_ROWS_APPLY = 1, /* repeats a row change: foreign keys are deferred and have no actions, and no trigger fires */
   RQ_ROWS_WRITE,
   RQ_ROWS_CLAIM, /* a write WHERE key IN (SELECT key ...), whose subquery omits the rows that are not available */
-  RQ_ROWS_LOCK, /* a query reports the rows that it returns */
-  RQ_ROWS_SKIP  /* the same, and it omits those that are not available */
+  RQ_ROWS_LOCK,  /* the queries of the clauses report the rows that they return */
+  RQ_ROWS_SKIP   /* the same, and they omit those that are not available */
 };
+enum { RQ_CLAUSES_MAX = 32, RQ_OUTERMOST = -1 };
+typedef struct rq_locking_clause {
+  int select_at; /* the offset of its SELECT keyword, or RQ_OUTERMOST for a query that must have only tables */
+  const char* const* tables; /* after OF */
+  int table_count;
+} rq_locking_clause;
+/* A call of FTS5's xUpdate. */
+typedef struct rq_text_change {
+  const char* table;
+  const char* const* columns;
+  int column_count;
+  sqlite3_value** values; /* only the old rowid, or else also the new one, the columns and the command */
+  int deletes, replaces;
+  const char* content; /* null, or the table from whose row with the same rowid it reads the old values */
+} rq_text_change;
 typedef void (*rq_preupdate)(void*, sqlite3*, int, const char*, const char*, sqlite3_int64, sqlite3_int64);
-/* `root` is the root page of a table or index. Lists of values are read with rq_value_at(). In the first two modes, the
-** functions may be null. */
+/* `root` is the root page of a table or index. Lists of values are read with rq_value_at(). In the first two modes,
+** either all functions after `rowid` are null, or none is. */
 typedef struct rq_row_hooks {
   int mode;
+  const rq_locking_clause* clauses; /* in the last three modes */
+  int clause_count;
   void* context;
   /* `lowest` is SQLite's choice. If the result is lower and in use, a second call must return at least that. */
   sqlite3_int64 (*rowid)(void* context, unsigned root, sqlite3_int64 lowest, int was_taken);
@@ -263,20 +281,28 @@ typedef struct rq_row_hooks {
   /* A check of uniqueness has found this rowid or index entry, or has not found this key. */
   void (*found)(void* context, unsigned root, sqlite3_value* entry, int count);
   void (*absent)(void* context, unsigned root, sqlite3_value* key, int count);
-  /* For each table: its alias, its root, and its rowid or else the columns of its primary key. */
+  /* A trigger is about to change the row with this rowid, if there is one. For another key, `absent` is called. */
+  void (*wanted)(void* context, const char* table, sqlite3_value* rowid);
+  void (*searching)(void* context); /* a trigger is about to depend on rows that it finds in any other way */
+  void (*text_changing)(void* context, const rq_text_change* change);
+  void (*text_changed)(void* context, const rq_text_change* change, int has_succeeded, sqlite3_int64 new_rowid);
+  /* The number of the clause, and then for each table its root, and its rowid or else the columns of its primary key. */
   void (*returned)(void* context, sqlite3_value* keys, int count);
   int (*is_available)(void* context, sqlite3_value* keys, int count);
-  void (*unsupported)(void* context); /* the statement does not have the form of its mode, so it fails to compile */
+  void (*unlockable)(void* context);  /* the rows of a clause cannot be reported, so the statement fails to compile */
+  void (*unsupported)(void* context); /* a change of a virtual table cannot be reported */
   /* Private. */
-  sqlite3_uint64 saved_flags;
+  sqlite3_uint64 saved_flags, hash_of_clauses;
   rq_preupdate saved_hook;
   void* saved_context;
 } rq_row_hooks;
 void rq_begin_row_hooks(sqlite3* db, rq_row_hooks* hooks);
 void rq_end_row_hooks(sqlite3* db);
-/* Identifies that mode and the setting of rq_switch_foreign_keys(), for caches of statements. */
+/* Identifies the mode, the clauses and the setting of rq_switch_foreign_keys(), for caches of statements. Modulo
+** RQ_COMPILE_VARIANTS, it omits the clauses. */
 #define RQ_COMPILE_VARIANTS (2 * RQ_ROWS_SKIP + 2)
-unsigned rq_compile_variant(sqlite3* db);
+sqlite3_uint64 rq_compile_variant(sqlite3* db);
+int rq_is_nested(sqlite3* db); /* whether the running statement was started by another, as by FTS5 */
 sqlite3_value* rq_value_at(sqlite3_value* values, int index);
 unsigned rq_changed_root(sqlite3* db);                      /* within a preupdate hook */
 int rq_is_deferred(sqlite3* db, const char* table, int id); /* a key that PRAGMA foreign_key_list has just shown */

@@ -1,5 +1,6 @@
 #include "executor/row_log.h"
 
+#include <map>
 #include <utility>
 
 #include "base/assert.h"
@@ -36,6 +37,15 @@ void RowLog::roll_back_to(std::size_t savepoint) {
   changes_.resize(then.changes);
   checks_.resize(then.checks);
   bytes_ = then.bytes;
+}
+
+// A key that the transaction has checked cannot change, because its tables are locked. Any other one can.
+void RowLog::follow(const RowSchema& next) {
+  std::map<const RowSchema::ForeignKey*, const RowSchema::ForeignKey*> keys{{nullptr, nullptr}};
+  for (KeyCheck& check : checks_) {
+    if (!keys.contains(check.key)) keys[check.key] = next.same_as(*check.key);
+    check.key = keys[check.key];
+  }
 }
 
 Result<> RowLog::apply(Writer& writer, const Change& change) {

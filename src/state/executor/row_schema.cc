@@ -8,8 +8,10 @@
 #include <utility>
 
 #include "base/letters.h"
+#include "executor/settings.h"
 #include "executor/writer.h"
 #include "sql/captured_tables.h"
+#include "sql/table_use.h"
 #include "sql/tokens.h"
 
 namespace rq::executor {
@@ -39,19 +41,21 @@ class RowSchema::Reader {
  public:
   Reader(sql::Connection& connection, RowSchema& schema) : connection_(connection), schema_(schema) {}
 
-  Result<> read() {
+  Result<> read(bool allows_triggers) {
     RQ_TRY(const Rows encoding, query("PRAGMA encoding"));
     if (encoding.at(0)[0] != "UTF-8") schema_.obstacle_ = "the encoding " + encoding[0][0];
     RQ_TRY(const Rows objects,
-           query("SELECT type, name, ifnull(rootpage, 0), ifnull(sql, '') FROM main.sqlite_schema"));
+           query("SELECT type, name, ifnull(rootpage, 0), ifnull(sql, ''), tbl_name FROM main.sqlite_schema"));
     std::vector<std::string> tables;
     for (const Row& object : objects) {
       const std::string &type = object[0], &name = object[1];
       const unsigned root = roots_[name] = static_cast<unsigned>(std::stoul(object[2]));
       schema_.reads_counters_ |= executor::reads_counters(object[3]);
-      if (type == "trigger") schema_.obstacle_ = "the trigger " + sql::quoted_name(name);
-      if (type == "table" && root == 0) schema_.obstacle_ = "the virtual table " + sql::quoted_name(name);
-      if (type == "table" && !lower_case(name).starts_with("sqlite_")) tables.push_back(name);
+      if (type == "trigger" && (!allows_triggers || is_shadow(object[4])))
+        schema_.obstacle_ = "the trigger " + sql::quoted_name(name);
+      if (type == "table" && root == 0 && !(allows_triggers && is_supported_module(name)))
+        schema_.obstacle_ = "the virtual table " + sql::quoted_name(name);
+      if (type == "table" && root != 0 && !lower_case(name).starts_with("sqlite_")) tables.push_back(name);
     }
     for (const std::string& name : tables)
       if (schema_.obstacle_.empty()) RQ_CHECK(read_table(name));
@@ -80,6 +84,25 @@ class RowSchema::Reader {
     return query("PRAGMA main." + name + "(" + sql::quoted_name(object) + ")");
   }
 
+  [[nodiscard]] bool is_shadow(const std::string& table) const {
+    const std::size_t end = table.rfind('_');
+    return end != std::string::npos &&
+           rq_is_shadow_table_of(connection_.handle(), table.substr(0, end).c_str(), table.c_str()) != 0;
+  }
+
+  // Each write to any other would need the exclusive lock.
+  bool is_supported_module(const std::string& table) {
+    int count = 0;
+    const char* const* const declared = rq_virtual_table(connection_.handle(), table.c_str(), &count);
+    if (declared == nullptr) return false;
+    if (equal_but_case(declared[0], "fts5vocab")) return true;
+    const auto has_locale = [](sql::TokenCursor option) { return option.take("locale") && option.take("="); };
+    return equal_but_case(declared[0], "fts5") &&
+           std::ranges::none_of(declared + 3, declared + count, has_locale,
+                                [](const char* option) { return sql::TokenCursor(option); }) &&
+           !sql::TableUses(connection_).of("DELETE FROM main." + sql::quoted_name(table)).written.is_all();
+  }
+
   static std::size_t position_of(const Table& table, const std::string& column) {
     const auto is_it = [name = sql::quoted_name(column)](const Column& one) { return equal_but_case(one.name, name); };
     return static_cast<std::size_t>(std::ranges::find_if(table.columns, is_it) - table.columns.begin());
@@ -88,6 +111,7 @@ class RowSchema::Reader {
   Result<> read_table(const std::string& name) {
     constexpr std::size_t kName = 1, kKeyRank = 5, kHidden = 6, kIsUnique = 2, kOrigin = 3, kIsPartial = 4;
     Table& table = schema_.tables_[lower_case(name)] = {.name = sql::quoted_name(name), .id = id_of(name)};
+    table.is_shadow = is_shadow(name);
     RQ_TRY(const Rows columns, pragma("table_xinfo", name));
     std::map<int, std::size_t> ranked;
     for (const Row& column : columns) {
@@ -166,6 +190,9 @@ class RowSchema::Reader {
       add_queries(key);
       child.parents.push_back(&schema_.foreign_keys_.emplace_back(std::move(key)));
       parent.children.push_back(child.parents.back());
+      const auto is_alike = [&](const ForeignKey* other) { return other->has_same_check(*child.parents.back()); };
+      if (std::ranges::none_of(parent.referenced, is_alike)) parent.referenced.push_back(child.parents.back());
+      if (parent.is_shadow) schema_.obstacle_ = "the foreign key to the shadow table " + parent.name;
       parent.child_tables.add(name);
     }
     return {};
@@ -195,16 +222,25 @@ class RowSchema::Reader {
   std::map<std::string, unsigned> roots_;
 };
 
+bool RowSchema::allows_triggers(const ledger::Registers& settings) {
+  return has_table_locks(settings) && apply_rules(settings) >= kRowTriggers;
+}
+
 Result<std::shared_ptr<const RowSchema>> RowSchema::read(Writer& writer) {
   const Guard::Trusted trusted(writer.guard());
   const auto schema = std::make_shared<RowSchema>();
-  RQ_CHECK(Reader(writer.connection(), *schema).read());
+  RQ_CHECK(Reader(writer.connection(), *schema).read(allows_triggers(writer.settings())));
   return std::shared_ptr<const RowSchema>(schema);
 }
 
 const RowSchema::Tree* RowSchema::tree(unsigned root_page) const {
   const auto found = trees_.find(root_page);
   return found == trees_.end() ? nullptr : &found->second;
+}
+
+const RowSchema::ForeignKey* RowSchema::same_as(const ForeignKey& earlier) const {
+  const auto found = std::ranges::find(foreign_keys_, earlier.parent_query, &ForeignKey::parent_query);
+  return found == foreign_keys_.end() ? nullptr : &*found;
 }
 
 std::uint64_t RowSchema::id_of(std::string_view name) { return XXH3_64bits(lower_case(name).data(), name.size()); }

@@ -16,6 +16,7 @@
 
 #include "base/result.h"
 #include "command/packed_parameters.h"
+#include "ledger/ledger.h"
 #include "sql/table_set.h"
 
 namespace rq::executor {
@@ -42,6 +43,10 @@ class RowSchema {
     bool is_deferred = false;
     std::string parent_query;  // takes the child's key; returns the parent's, NULL for an orphan, or no row
     std::string child_query;   // takes the values of `to`; returns the key of one child
+
+    [[nodiscard]] bool has_same_check(const ForeignKey& other) const {
+      return to == other.to && is_deferred == other.is_deferred;
+    }
   };
   struct Table {
     std::string name;  // quoted
@@ -49,8 +54,10 @@ class RowSchema {
     std::vector<Column> columns;
     Positions key;  // identifies a row: the rowid, or the primary key of a table without one
     bool has_rowid = true;
+    bool is_shadow = false;  // of an FTS5 table
     Positions primary_key;  // as declared
     std::vector<const ForeignKey*> parents, children;
+    std::vector<const ForeignKey*> referenced;  // one of each group of `children` with has_same_check()
     sql::TableSet child_tables;
   };
   struct Tree {  // of a table, or of a unique index
@@ -60,12 +67,14 @@ class RowSchema {
     Positions row_key;  // where its entries have Table::key
   };
 
+  static bool allows_triggers(const ledger::Registers& settings);  // and FTS5
   static Result<std::shared_ptr<const RowSchema>> read(Writer& writer);
 
   // What keeps this schema from using row locks, such as `trigger "audit"`. Empty: nothing.
   [[nodiscard]] const std::string& obstacle() const { return obstacle_; }
   [[nodiscard]] bool reads_counters() const { return reads_counters_; }  // in a view, a default or a check
   [[nodiscard]] const Tree* tree(unsigned root_page) const;              // null: it is SQLite's own
+  [[nodiscard]] const ForeignKey* same_as(const ForeignKey& earlier) const;  // of another version; null: none is
 
   static std::uint64_t id_of(std::string_view name);
   // Adds a value to the hash of a key. Values that are equal under the collation have the same result.

@@ -5,6 +5,9 @@
 #include <functional>
 #include <string>
 
+#include "base/assert.h"
+#include "sql/captured_tables.h"
+
 namespace rq::executor {
 namespace {
 
@@ -70,6 +73,46 @@ pb::Statement RowDifference::statement() const {
         : after.empty() ? "DELETE FROM " + table.name
                         : "UPDATE OR ABORT " + table.name + " SET (" + names + ")=(" + variables + ")";
   if (!before.empty()) append_guard(*this, sql, values);
+  return statement;
+}
+
+// sqlite3_value_text() could allocate memory for a value that SQLite never releases.
+command::ParameterView parameter_of(sqlite3_value* value) {
+  const int type = sqlite3_value_type(value);
+  if (type == SQLITE_NULL) return {};
+  if (type == SQLITE_INTEGER) return {.kind = pb::Value::kInteger, .integer = sqlite3_value_int64(value)};
+  if (type == SQLITE_FLOAT) return {.kind = pb::Value::kReal, .real = sqlite3_value_double(value)};
+  const auto* const bytes = static_cast<const char*>(sqlite3_value_blob(value));
+  const auto size = static_cast<std::size_t>(sqlite3_value_bytes(value));
+  RQ_ASSERT(bytes != nullptr || size == 0);
+  return {.kind = type == SQLITE_TEXT ? pb::Value::kText : pb::Value::kBlob, .bytes = {bytes, size}};
+}
+
+bool has_command(const rq_text_change& change) {
+  return sqlite3_value_type(change.values[0]) == SQLITE_NULL &&
+         sqlite3_value_type(change.values[2 + change.column_count]) != SQLITE_NULL;
+}
+
+pb::Statement statement_of(const rq_text_change& change) {
+  pb::Statement statement;
+  std::string names, variables;
+  const auto assign = [&](const std::string& name, int value) {
+    names += name + ",";
+    variables += "?,";
+    command::append_packed(*statement.mutable_packed_parameters(), parameter_of(change.values[value]));
+  };
+  const std::string table = sql::quoted_name(change.table), conflict = change.replaces != 0 ? "REPLACE " : "ABORT ";
+  const bool inserts = sqlite3_value_type(change.values[0]) == SQLITE_NULL;
+  for (int i = 0; i < change.column_count && change.deletes == 0; ++i)
+    if (sqlite3_value_nochange(change.values[2 + i]) == 0) assign(sql::quoted_name(change.columns[i]), 2 + i);
+  if (has_command(change)) assign(table, 2 + change.column_count);
+  const std::string columns = "(" + names + "rowid)", values = "(" + variables + "?)";
+  if (change.deletes == 0 && (!inserts || has_command(change))) assign("", 1);
+  if (!inserts) assign("", 0);
+  statement.set_sql(inserts               ? "INSERT OR " + conflict + "INTO " + table + columns + " VALUES" + values
+                    : change.deletes != 0 ? "DELETE FROM " + table + " WHERE rowid=?"
+                                          : "UPDATE OR " + conflict + table + " SET " + columns + "=" + values +
+                                                " WHERE rowid=?");
   return statement;
 }
 

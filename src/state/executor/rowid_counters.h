@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <mutex>
 #include <unordered_map>
+#include <unordered_set>
 
 #include "base/clock.h"
 
@@ -34,11 +35,12 @@ class RowidCounters {
     last = std::max(last, rowid);
   }
 
-  // While no transaction has changes.
-  void reset() {
+  // `kept`: the tables that open transactions use.
+  void reset(const std::unordered_set<std::uint64_t>& kept = {}) {
     const std::lock_guard lock(mutex_);
-    if (clock_.now() >= skips_until_) counters_.clear();
-    for (auto& [table, counter] : counters_) counter.last = INT64_MIN;  // each table gets only one gap
+    if (clock_.now() >= skips_until_) std::erase_if(counters_, [&](const auto& one) { return !kept.contains(one.first); });
+    for (auto& [table, counter] : counters_)
+      if (!kept.contains(table)) counter.last = INT64_MIN;  // each table gets only one gap
   }
 
   // After an election: leaves a gap for the rowids that late replays will bring. Its size depends on the term,

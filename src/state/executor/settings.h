@@ -78,7 +78,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //  20: PRAGMA row_locks; pb::Unit.Step.is_row_change; pb::Request.trial.
 //  21: pb::Request.erases_responses.
 //  22: PRAGMA edition; pb::Request.may_set_edition; pb::Session.edition; ANALYZE beside extensions.
-inline constexpr std::uint32_t kNewestApplyRules = 22;
+//  23: a row change fires no trigger, and can be one of an FTS5 table.
+inline constexpr std::uint32_t kNewestApplyRules = 23;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -128,11 +129,13 @@ inline constexpr std::uint32_t kDialectFunctions = 19;     // the first with sql
 inline constexpr std::uint32_t kRowLocks = 20;             // the first with PRAGMA row_locks
 inline constexpr std::uint32_t kErasedResponses = 21;      // the first that knows pb::Request.erases_responses
 inline constexpr std::uint32_t kEditions = 22;             // the first with PRAGMA edition
+inline constexpr std::uint32_t kRowTriggers = 23;          // the first with row locks beside triggers and FTS5
 
 // The database's edition decides foreign_keys and row_locks, unless they are explicit: set for the whole database, by a
 // PRAGMA or when it was created.
 std::uint32_t edition(const ledger::Registers& registers);
 void set_edition(ledger::Registers& registers, std::uint32_t edition);
+inline bool has_table_locks(const ledger::Registers& registers) { return edition(registers) >= 2; }
 enum class EditionDefault : std::uint8_t { ForeignKeys, RowLocks };
 bool is_explicit(const ledger::Registers& registers, EditionDefault setting);
 void make_explicit(ledger::Registers& registers, EditionDefault setting);  // does nothing before kEditions

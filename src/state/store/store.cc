@@ -169,7 +169,8 @@ class Store::GateLog final : public transaction::Gate::Log {
   void newest(std::function<void(Index)> told) override {
     store_.replica_->fresh_view([told = std::move(told)](const replica::View& view) { told(view.last_index); });
   }
-  bool has_table_locks() const override { return executor::edition(store_.settings()) >= 2; }
+  bool has_table_locks() const override { return executor::has_table_locks(store_.settings()); }
+  void schema_changed(const sql::TableSet& in_use) override { store_.row_locks_->schema_changed(in_use); }
 
  private:
   Store& store_;
@@ -469,7 +470,7 @@ void Store::propose_load(const pb::LoadImage& image, std::uint64_t if_version,
   if (const Result<> fits = check_quota(image.size()); !fits) return done(fail(without_effect(fits.error())));
   pb::Proposal proposal;
   *proposal.mutable_load_image() = image;
-  const auto loaded = [this, done = std::move(done)](const Result<Index>& index) {
+  const auto loaded = [this, done = std::move(done), use = note_exclusive_lock(transaction::ExclusiveUses::Reason::Load, {}, {})](const Result<Index>& index) {
     if (index)
       rebuild_indexes(*index, done);
     else
@@ -620,14 +621,16 @@ void Store::propose_alone(const pb::Proposal& proposal) {
 
 // An entry of its own that may change more than rows. If it is withdrawn, `waiter` is not called.
 void Store::propose_anything(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter,
-                             std::function<bool()> withdrawn) {
+                             std::function<bool()> withdrawn, const std::optional<sql::TableLocks>& scope) {
   auto entered = [this, bytes = proposal.SerializeAsString(),
                   waiter = std::move(waiter)](transaction::Gate::Pass pass) {
     if (!pass) return log::debug("store", "postponed automatic maintenance, which waited for a transaction");
     admission_.add(
         {.bytes = bytes, .alone = true, .waiter = std::make_shared<PassingWaiter>(std::move(pass), waiter)});
   };
-  gate_.enter(sql::TableUse::everything(), {}, std::move(entered), std::move(withdrawn));
+  sql::TableUse uses = sql::TableUse::everything();
+  uses.scope = scope;
+  gate_.enter(uses, gate_.mark(), std::move(entered), std::move(withdrawn));
 }
 
 // The log may stand at a snapshot whose state isn't installed yet: its membership is known by then.
@@ -789,8 +792,10 @@ bool Store::claim_relayed(SqlJob& job) {
 
 void Store::propose(const std::shared_ptr<SqlJob>& job) {
   if (job->request.read_only()) return hand_over(job, {});
-  if ((job->facts_ & sql::kMoreThanRows) != 0 || job->request.load())
-    return wait_at_gate(job, sql::TableUse::everything(), {});
+  if ((job->facts_ & sql::kMoreThanRows) != 0 || job->request.load()) {
+    const bool has_scope = !job->request.load() && has_row_locks() && gate_log_->has_table_locks();
+    return has_scope ? find_tables(job) : wait_at_gate(job, sql::TableUse::everything(), {});
+  }
   std::optional<transaction::Gate::Pass> pass = gate_.enter();
   if (!pass) return find_tables(job);
   job->pass_ = *std::move(pass);
@@ -822,9 +827,8 @@ void Store::wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse
   auto entered = [this, job, asked](transaction::Gate::Pass pass) {
     if (job->end_lock_wait(std::move(pass))) hand_over(job, clock_.now() - asked);
   };
-  std::function<void()> share;
-  if (may_share && has_row_locks()) share = [=, this] { write_with_row_locks(job, uses, compiled); };
-  gate_.enter(uses, compiled, std::move(entered), [&job = *job] { return job.why_withdrawn().has_value(); }, share);
+  gate_.enter(uses, compiled, std::move(entered), [&job = *job] { return job.why_withdrawn().has_value(); },
+              detours_of(job, uses, compiled, may_share));
 }
 
 // The time that it was held back at the gate doesn't count as time in the queue.

@@ -38,6 +38,7 @@
 #include "store/raft_status.h"
 #include "store/read_connections.h"
 #include "store/slow_log.h"
+#include "transaction/exclusive_uses.h"
 #include "transaction/gate.h"
 #include "transaction/transaction_options.h"
 
@@ -88,6 +89,7 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   // What it holds in the store.
   Term claim_;  // executor::RelayedWrites::claim()
   transaction::Gate::Pass pass_;
+  transaction::ExclusiveUses::Handle exclusive_use_;
   SteadyTime row_wait_until_ = SteadyTime::max(), forwarded_until_ = SteadyTime::max();
   command::Progress progress_;
   std::optional<sql::Statements::Running> listed_;  // while it waits, or may run for long
@@ -313,7 +315,7 @@ class Store {
   sql::Redactor redactor() const;
   std::string plan_of(const std::string& sql) const;  // on one line; empty: it has none. Blocks like redactor().
   SlowLog& slow_log() { return slow_log_; }
-  transaction::RowLocks& row_locks() { return *row_locks_; }
+  transaction::RowLocks& row_locks() const { return *row_locks_; }
   // When the newest entry applied here was sealed by its leader; nullopt: none since start.
   std::optional<WallTime> last_appended() const;
   std::optional<WallTime> last_applied_at() const;
@@ -351,6 +353,10 @@ class Store {
   void find_tables(const std::shared_ptr<SqlJob>& job);
   void wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
                     const transaction::Gate::Mark& compiled, bool may_share = true);
+  transaction::Gate::Detours detours_of(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
+                                        const transaction::Gate::Mark& compiled, bool may_share);
+  transaction::ExclusiveUses::Handle note_exclusive_lock(transaction::ExclusiveUses::Reason reason, std::string user,
+                                                         const pb::Request& request);
   void write_with_row_locks(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
                             const transaction::Gate::Mark& compiled);
   const char* unsupported_setting(const pb::Request& request) const;
@@ -391,7 +397,7 @@ class Store {
   bool database_failed();
 
   void propose_anything(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter,
-                        std::function<bool()> withdrawn = nullptr);
+                        std::function<bool()> withdrawn = nullptr, const std::optional<sql::TableLocks>& scope = {});
   void propose_maintenance(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter);
   void run_deferred_vacuum(std::shared_ptr<SqlJob> job, command::Outcome&& outcome);
   void propose_alone(const pb::Proposal& proposal);

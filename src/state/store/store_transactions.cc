@@ -78,6 +78,9 @@ bool Store::has_row_locks() const { return executor::row_locks(settings()); }
 // It gives up before the gate could roll back a transaction with row locks. The keeper tries again a minute later.
 void Store::propose_maintenance(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter) {
   if (!has_row_locks()) return propose_anything(proposal, std::move(waiter));
+  const bool only_analyzes = proposal.request().maintenance() == static_cast<std::uint32_t>(executor::Maintenance::Optimize);
+  if (only_analyzes && executor::has_table_locks(settings()))
+    return propose_anything(proposal, std::move(waiter), nullptr, sql::TableLocks());
   const auto brief = std::min<std::chrono::nanoseconds>(options_.transactions.turn / 4, std::chrono::seconds(1));
   const transaction::Transactions::Stats open = transactions_->stats();
   if (open.gate.sharers != 0 && open.oldest > brief)
@@ -98,6 +101,26 @@ const char* Store::unsupported_setting(const pb::Request& request) const {
     }
   }
   return nullptr;
+}
+
+transaction::ExclusiveUses::Handle Store::note_exclusive_lock(transaction::ExclusiveUses::Reason reason,
+                                                              std::string user, const pb::Request& request) {
+  return has_row_locks() ? row_locks_->exclusive_uses().begin(reason, std::move(user), request) : nullptr;
+}
+
+transaction::Gate::Detours Store::detours_of(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
+                                             const transaction::Gate::Mark& compiled, bool may_share) {
+  if (!has_row_locks()) return {};
+  if (uses.written.is_all()) {
+    may_share = may_share && transaction::TrialWrite::is_possible(job->request, uses);
+    const bool has_scope = uses.scope && !uses.scope->used.is_all() && executor::has_table_locks(settings());
+    if (!may_share && !has_scope && !job->exclusive_use_)
+      job->exclusive_use_ = note_exclusive_lock(transaction::ExclusiveUses::reason_of(job->request), job->user, job->request);
+  }
+  transaction::Gate::Detours detours;
+  if (may_share) detours.share = [=, this](const sql::TableUse& tables) { write_with_row_locks(job, tables, compiled); };
+  if (uses.scope || !uses.written.is_all()) detours.recompile = [this, job] { find_tables(job); };
+  return detours;
 }
 
 void Store::write_with_row_locks(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,

@@ -57,8 +57,8 @@ Error table_timeout(std::chrono::nanoseconds limit) {
                    go_duration_text(limit) + "; PRAGMA busy_timeout raises it)");
 }
 
-Error displaced() {
-  return retryable("it was idle beyond -tx-turn-timeout while a statement that cannot use row locks waited for it");
+Error displaced(std::size_t writes_max) {
+  return retryable("more than " + std::to_string(writes_max) + " writes were waiting for its tables");
 }
 
 Error leader_changed() {

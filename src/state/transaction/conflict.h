@@ -21,6 +21,6 @@ Error leader_changed();
 // Of table locks. These also have the code Errc::TransactionConflict.
 Error changed_after_giving_way();
 Error table_timeout(std::chrono::nanoseconds limit);
-Error displaced();  // by the exclusive lock
+Error displaced(std::size_t writes_max);
 
 }  // namespace rq::transaction

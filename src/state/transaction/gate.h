@@ -31,7 +31,8 @@
 // With *table locks* (docs/design/0040-table-locks.md), one holder of the turn and the sharers run side by side, and
 // wait for each other in hold() if one of them writes a table that the other uses. A sharer's plain queries do not
 // count. In a deadlock the holder gives way: it releases its tables, and waits for all of them at once. Behind a
-// slow sharer, it also lets others have the turn meanwhile.
+// slow sharer, it also lets others have the turn meanwhile. A holder that uses all tables has the *pause*: it locks
+// only their TableUse::scope, and the remaining sharers wait in hold(). No sharer loses its share for being idle.
 //
 // What holds within one term only is not decided here: a unit of another term than its view's has no effect when it is
 // applied. end_all() on a change of the term only tells everybody sooner.
@@ -89,6 +90,8 @@ class Gate {
     // Tells, once, an index that is not before any entry which was proposed until now.
     virtual void newest(std::function<void(Index)> told) = 0;
     virtual bool has_table_locks() const { return false; }  // called outside of the gate's lock
+    // A write that may have changed anything has left. Open sharers have locked these tables. Called under the lock.
+    virtual void schema_changed(const sql::TableSet& /*in_use*/) {}
   };
   // A write on its way through the log. Leaves when it is destroyed.
   class Pass {
@@ -108,6 +111,11 @@ class Gate {
     Gate* gate_ = nullptr;
     std::uint64_t number_ = 0;  // 0: it is only counted
   };
+  // For a write that would wait for sharers. Each may be null, and is called instead of letting the write enter.
+  struct Detours {
+    std::function<void(const sql::TableUse&)> share;  // it can be one of them
+    std::function<void()> recompile;                  // the schema has changed, and so may its tables
+  };
   enum class View : std::uint8_t { Good, Move, MoveAfterGivingWay };  // after the last, results can differ
   enum class Sharer : std::uint8_t { No, Transaction, Write };
   class Turn;
@@ -125,9 +133,8 @@ class Gate {
   std::optional<Pass> enter();
   // `compiled`: taken before `uses` was asked. Told at once, or when the turn ends that it waits for.
   // Once `withdrawn` is true, a write that still waits gets an empty Pass. It may be null, and is called under a lock.
-  // If it would wait for sharers and could be one of them, `share` is called instead, unless that is null.
-  void enter(const sql::TableUse& uses, const Mark& compiled, std::function<void(Pass)> entered,
-             std::function<bool()> withdrawn = nullptr, const std::function<void()>& share = nullptr);
+  void enter(sql::TableUse uses, const Mark& compiled, std::function<void(Pass)> entered,
+             std::function<bool()> withdrawn = nullptr, Detours detours = {});
 
   // ---- transactions
   // `lost`: the turn ended before end() or commit(); never called while the transaction only waits for it. May be null.
@@ -181,7 +188,7 @@ class Gate::Turn {
   // Before take(). `released` is called once: when the Pass of its commit() has left, or else when its turn ends.
   // Once `withdrawn` is true, it loses its share, unless it commits. That function is as for enter().
   void share(Sharer as, std::function<void(bool committed)> released, std::function<bool()> withdrawn = nullptr);
-  // A sharer keeps the others from running, or waits to do so. Before take(): it will have the turn without sharers.
+  // A sharer keeps the others from running, or waits to do so. Another party pauses them from its first hold().
   void set_exclusive(bool exclusive);
   void set_replaying(bool replaying);
   // Told {} when it has the turn. Errc::Busy: others had it for too long.
@@ -205,6 +212,9 @@ class Gate::Turn {
   enum class Standing : std::uint8_t { Holds, Yielded, Lost };
   Standing set_activity(Activity activity);
   bool is_held() const;  // from any thread
+  // Of a sharer without the exclusive lock, just before commit(). False: a pause or a schema change has come since its
+  // last hold(), so it must call that again.
+  [[nodiscard]] bool begin_commit();
   // For the write that carries the transaction. Errc::Timeout: lost.
   Result<Pass> commit();
   // Whoever waits goes on. What it waits for itself is told Errc::Canceled. May be called twice.

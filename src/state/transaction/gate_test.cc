@@ -627,6 +627,16 @@ class TableLocksTest : public GateTest {
     }
   };
   TableLocksTest() { log_.has_table_locks_ = true; }
+  static sql::TableUse alters(std::string_view table) {
+    sql::TableUse use = sql::TableUse::everything();
+    use.scope = {{table}, {table}};
+    return use;
+  }
+  void begin_long_job(Transaction& job, std::string_view table) {
+    begin(job, writes(table));
+    job.turn->set_activity(Gate::Turn::Activity::Idle);
+    pass_time(seconds(1));
+  }
 
   Sharer job_{gate_}, other_{gate_};
   Transaction serial_{gate_};
@@ -697,7 +707,8 @@ TEST_F(TableLocksTest, TheHolderTimesOutInsteadOfAnIdleSharer) {
 
 TEST_F(TableLocksTest, AWriteThatHasWaitedForTheHolderMayStillBecomeASharer) {
   begin(serial_, writes("a"));
-  gate_.enter(writes("a"), gate_.mark(), [](Gate::Pass) { FAIL(); }, nullptr, [this] { order_ += "shares"; });
+  gate_.enter(writes("a"), gate_.mark(), [](Gate::Pass) { FAIL(); }, nullptr,
+              {.share = [this](const sql::TableUse&) { order_ += "shares"; }, .recompile = nullptr});
   job_.take();
   job_.hold(writes("a"));
   serial_.turn->end();
@@ -709,9 +720,61 @@ TEST_F(TableLocksTest, CommitsOfSharersDoNotMoveAViewThatHoldsAllTablesAgainstWr
   serial_.turn->take_reserved(serial_.note_taken());
   serial_.view = gate_.mark();
   begin(job_, writes("a"));
+  ASSERT_TRUE(job_.turn->begin_commit());
   const Result<Gate::Pass> unit = job_.turn->commit();
   serial_.hold(writes("b"));
   EXPECT_EQ(serial_.held, "good");
+}
+
+TEST_F(TableLocksTest, ASchemaChangeWaitsForShortSharersAndPausesLongOnes) {
+  begin_long_job(job_, "a");
+  begin(other_, writes("b"));
+  serial_.take();
+  serial_.hold(alters("c"));
+  EXPECT_EQ(serial_.held, "");
+  other_.turn->end();
+  EXPECT_EQ(serial_.held, "move");
+  EXPECT_FALSE(job_.turn->begin_commit());
+  job_.hold({});
+  EXPECT_EQ(job_.held, "");
+  std::optional<Result<Gate::Pass>> unit = serial_.turn->commit();
+  serial_.turn->end();
+  EXPECT_EQ(job_.held, "") << "the schema change is not applied yet";
+  unit.reset();
+  EXPECT_EQ(job_.held, "move");
+  EXPECT_TRUE(job_.turn->begin_commit());
+}
+
+TEST_F(TableLocksTest, AMigrationThatWaitsEndsThePauseButKeepsItsTables) {
+  begin_long_job(job_, "a");
+  begin(serial_, alters("b"));
+  serial_.hold(alters("a"));
+  write("b", writes("b"));
+  write("c", writes("c"));
+  other_.take();
+  other_.hold(writes("b"));
+  pass_time(seconds(30));
+  EXPECT_EQ(order_ + other_.taken + other_.held + serial_.held, "c yes");
+  passes_.clear();
+  job_.turn->set_activity(Gate::Turn::Activity::Working);  // perhaps it waits for a row of the other
+  pass_time(seconds(1));
+  EXPECT_EQ(other_.held, "move");
+  EXPECT_FALSE(job_.lost || serial_.lost);
+}
+
+TEST_F(TableLocksTest, AWriteThatNeedsAllTablesNeitherEndsNorStallsSharersBehindAJob) {
+  begin_long_job(job_, "a");
+  write("alter", alters("b"));
+  passes_.clear();
+  write("vacuum", sql::TableUse::everything());
+  other_.take();
+  EXPECT_EQ(order_ + other_.taken, "alter ");
+  for (int tick = 0; tick < 2; ++tick) pass_time(milliseconds(100));
+  EXPECT_EQ(other_.taken, "yes");
+  pass_time(seconds(30));
+  EXPECT_FALSE(job_.lost);
+  job_.turn->end();
+  EXPECT_EQ(order_, "alter vacuum ");
 }
 
 TEST_F(TableLocksTest, AReservationForSharersOutlastsTheReplayOfTheHolder) {

@@ -118,6 +118,8 @@ void LockTable::wait(Owner owner, Locks locks, Wait wait) {
   party->start(Party::Run::None);
   party->wanted = missing(*party, locks);
   party->wait = std::move(wait);
+  party->priority = {};
+  party->is_passed = party->wait.is_wide && std::ranges::any_of(holders_against(*party, party->wanted), &Party::is_slow);
   party->rank = std::min(party->rank, ++last_number_);
   queue_.emplace(party->rank, party);
   break_deadlocks(*party);
@@ -130,6 +132,22 @@ void LockTable::cancel_wait(Owner owner) {
   if (guard.party() == nullptr || !guard.party()->wait.wake) return;
   end_wait(*guard.party(), {.reason = Wakeup::Reason::Canceled});
   grant_waiters();
+}
+
+void LockTable::update_priorities(SteadyTime now) {
+  const Guard guard(*this, 0);
+  bool has_wide_waiter = false;
+  for (auto next = queue_.begin(); next != queue_.end();) {
+    Party& party = *(next++)->second;
+    if (!party.wait.is_wide) continue;
+    has_wide_waiter = true;
+    const Parties holders = holders_against(party, party.wanted);
+    for (Party* const holder : holders) holder->is_slow = holder->is_slow || party.priority.has_expired(now);
+    party.priority.update(now, std::ranges::none_of(holders, &Party::is_slow));
+    party.is_passed = !party.priority.is_active();
+    if (party.is_passed && party.wait.is_optional) end_wait(party, {.reason = Wakeup::Reason::Deadlock});
+  }
+  if (has_wide_waiter) grant_waiters();
 }
 
 std::size_t LockTable::end_statement(Owner owner, std::size_t keeps, Locks locks, Next next) {
@@ -218,7 +236,7 @@ LockTable::Parties LockTable::holders_against(const Party& party, const LockSet&
 LockTable::Parties LockTable::waiters_against(const Party& party, const LockSet& wanted) const {
   Parties others;
   for (auto earlier = queue_.begin(); earlier != queue_.end() && earlier->first < party.rank; ++earlier)
-    if (conflict(earlier->second->wanted, wanted)) others.push_back(earlier->second);
+    if (!earlier->second->is_passed && conflict(earlier->second->wanted, wanted)) others.push_back(earlier->second);
   return others;
 }
 

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "executor/row_lock.h"
+#include "transaction/priority.h"
 
 namespace rq::transaction {
 
@@ -51,11 +52,13 @@ class LockTable {
   struct Wait {
     std::size_t keeps = 0;     // a result of end_statement(); later locks are released
     bool is_optional = false;  // in a deadlock, it ends instead of the last wait
+    bool is_wide = false;      // outside of its Priority, later waiters pass it, or it ends if it is optional
     std::string sql;
     std::function<void(const Wakeup&)> wake;
   };
   void wait(Owner owner, Locks locks, Wait wait);
   void cancel_wait(Owner owner);
+  void update_priorities(SteadyTime now);  // several times a second
 
   // Keeps the locks up to `keeps`, which it has returned before, and `locks`, which it has granted, except for probes.
   // Next::MayResume: it continues to note the commits of others.
@@ -85,6 +88,8 @@ class LockTable {
     std::uint64_t rank = UINT64_MAX;                      // of its statement in the queue
     LockSet wanted;                                       // while it waits
     Wait wait;
+    Priority priority;
+    bool is_passed = false, is_slow = false;  // the second has outlasted a Priority
 
     void start(Run next);  // it forgets the commits
   };

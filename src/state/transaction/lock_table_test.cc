@@ -47,6 +47,23 @@ TEST_F(LockTableTest, LaterStatementsDoNotStarveOneThatWantsSeveralRows) {
   EXPECT_EQ(events_, "bc");
 }
 
+TEST_F(LockTableTest, AWideWaiterIsPassedUntilASlowHolderHasEnded) {
+  ASSERT_TRUE(lock(a_, kShared1));
+  table_.wait(b_, {&kRow1, 1}, {.is_wide = true, .wake = [this](const auto& /*wakeup*/) { events_ += "b"; }});
+  SteadyTime now;
+  table_.update_priorities(now);
+  wait(c_, {kShared1});
+  EXPECT_EQ(events_, "");
+  table_.update_priorities(now += Priority::kFirst);
+  EXPECT_EQ(events_, "c");
+  table_.close(a_, false);
+  table_.update_priorities(now);
+  table_.update_priorities(now + Priority::kFirst);
+  EXPECT_FALSE(lock(table_.open(), kShared1)) << "the second period is twice as long";
+  table_.close(c_, false);
+  EXPECT_EQ(events_, "cb");
+}
+
 TEST_F(LockTableTest, ARowThatAWaiterWantsIsAvailableOnlyToThoseThatItWaitsFor) {
   using enum LockTable::Order;
   ASSERT_TRUE(lock(a_, kRow1));

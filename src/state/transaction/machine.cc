@@ -130,7 +130,7 @@ State Machine::rows_locked() {
 State Machine::locked_exclusively() {
   RQ_ASSERT(state_ == State::LockingRows);
   rows_ = Rows::Exclusive;
-  used_.used.add_all();
+  used_.lock_everything();
   has_transcript_ = false;
   return enter(State::LockingTables);
 }
@@ -169,10 +169,14 @@ State Machine::view_opened() {
   return enter(State::Compiling);
 }
 
+bool Machine::has_locked_everything() const {
+  return lock_ == Lock::WithTables && used_.scope == sql::TableLocks::everything();
+}
+
 State Machine::drop_transcript() {
   RQ_ASSERT(state_ == State::Compiling);
-  if ((has_lock() || writes_ != 0) && !(lock_ == Lock::WithTables && used_.used.is_all())) {
-    used_.used.add_all();
+  if ((has_lock() || writes_ != 0) && !has_locked_everything()) {
+    used_.lock_everything();
     return enter(has_lock() ? State::LockingTables : State::Locking);
   }
   has_transcript_ = false;
@@ -208,7 +212,7 @@ sql::TableUse Machine::tables() const {
 State Machine::tables_locked(Gate::View view) {
   RQ_ASSERT(state_ == State::LockingTables);
   // The gate also counts writes without tables, but nothing has changed since all were locked.
-  const bool is_final = !has_transcript_ && lock_ == Lock::WithTables && used_.used.is_all();
+  const bool is_final = !has_transcript_ && has_locked_everything();
   gave_way_ = view == Gate::View::MoveAfterGivingWay;
   RQ_ASSERT(!(gave_way_ && is_final));
   if (view != Gate::View::Good && !is_final && has_snapshot()) return enter(State::Moving);

@@ -114,6 +114,7 @@ class Machine {
   [[nodiscard]] const sql::TableUse& used() const { return used_; }  // by the statements that have run
   [[nodiscard]] sql::TableUse tables() const;                        // those that the present one has to lock
   [[nodiscard]] bool is_in_statement() const { return statement_.has_value(); }
+  [[nodiscard]] bool is_compiled() const { return use_.has_value(); }
   [[nodiscard]] bool is_setting() const { return statement_ == Statement::Setting; }
   [[nodiscard]] bool is_initial_setting() const { return is_setting() && has_only_settings_; }
   [[nodiscard]] bool is_control() const {
@@ -143,6 +144,7 @@ class Machine {
   };
   enum class Rows : std::uint8_t { Unused, Shared, Exclusive };
 
+  [[nodiscard]] bool has_locked_everything() const;
   State prepare();
   State end_statement(State next);
   State enter(State next);

@@ -372,7 +372,9 @@ void OpenTransaction::queue_for_lock() {
     if (const auto self = weak.lock()) self->end({.code = code, .detail = why.detail, .cause = why.cause});
   });
   if (row_locks_) row_locks_->share(*turn);
-  if (!row_locks_ && profile_.migration_timeout_ms != 0) turn->set_exclusive(true);  // so that it never gives way
+  if (!row_locks_ && profile_.migration_timeout_ms != 0) turn->set_exclusive(true);  // so that it rarely gives way
+  if (!row_locks_ && !executor::has_table_locks(ground_.settings()))
+    note_exclusive_lock(ExclusiveUses::Reason::SerialTransaction);
   {
     const std::lock_guard lock(mutex_);
     latest_turn_ = turn;
@@ -395,7 +397,10 @@ void OpenTransaction::queue_for_lock() {
 }
 
 bool OpenTransaction::lock_tables() {
-  return wait([this] {
+  const sql::TableUse tables = machine_.tables();
+  if (!row_locks_ && (tables.scope ? tables.scope->used : tables.used).is_all())
+    note_exclusive_lock(machine_.is_compiled() ? ExclusiveUses::reason_of(statement_) : ExclusiveUses::Reason::Size);
+  return wait([this, &tables] {
     auto told = [self = shared_from_this()](const Result<Gate::View>& held) {
       if (held)
         self->machine_.tables_locked(*held);
@@ -405,7 +410,7 @@ bool OpenTransaction::lock_tables() {
         self->abort({Errc::TransactionTimeout, held.error().detail});
       self->wake();
     };
-    turn_->hold(machine_.tables(), workspace_.mark(), std::move(told),
+    turn_->hold(tables, workspace_.mark(), std::move(told),
                 machine_.locks_rows() && row_locks_->has_locking_clause());
   });
 }
@@ -429,6 +434,7 @@ bool OpenTransaction::has_turn() const {
 }
 
 void OpenTransaction::leave_turn() {
+  exclusive_use_.reset();
   if (const std::shared_ptr<Gate::Turn> turn = std::exchange(turn_, nullptr)) turn->end();
 }
 

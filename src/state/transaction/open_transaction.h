@@ -117,6 +117,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool report_abort(Error why);
 
   void queue_for_lock();
+  void note_exclusive_lock(ExclusiveUses::Reason reason);
   bool wait_for_slot();
   bool has_room_for(const pb::Statement& text);
   void take_connection();
@@ -170,6 +171,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   Thread thread_ = Thread::Other;
   bool is_short_ = true;                  // all requests so far were small, and their statements short
   std::shared_ptr<Gate::Turn> turn_;      // while it has the write lock or waits for it
+  ExclusiveUses::Handle exclusive_use_;   // as long as that
   std::unique_ptr<sql::RowPieces> rows_;  // of the last statement, if the client may fetch more of them
   sql::TableSet unseen_;                  // changed by abandoned writes that its snapshot lacks
   command::Counters counters_;

@@ -8,6 +8,7 @@ namespace rq::transaction {
 namespace {
 
 constexpr std::size_t kShortRowLogBytes = 64U << 10;  // a network thread may apply so much to a new view
+constexpr std::size_t kRowLogBytesWithTableLocks = 64U << 20;
 
 }  // namespace
 
@@ -16,11 +17,23 @@ std::unique_ptr<RowTransaction> OpenTransaction::choose_row_locks(const Transact
   if (machine_.mode() != Mode::ReadCommitted || !session.may_lock_rows() || session.migration_timeout_ms() != 0 ||
       !executor::row_locks(ground_.settings()) || ground_.row_locks.has_obstacle(ground_.gate.mark()))
     return nullptr;
-  const RowTransaction::Limits limits{.most = std::min(RowTransaction::Limits().most, process_budget().largest() / 4)};
+  RowTransaction::Limits limits{.most = std::min(RowTransaction::Limits().most, process_budget().largest() / 4)};
+  if (executor::has_table_locks(ground_.settings())) {
+    if ((sql::examine(first.request) & sql::kMoreThanRows) != 0) return nullptr;  // a migration needs no exclusive lock
+    limits.preferred = kRowLogBytesWithTableLocks;
+  }
   return std::make_unique<RowTransaction>(ground_.row_locks, machine_, limits);
 }
 
+void OpenTransaction::note_exclusive_lock(ExclusiveUses::Reason reason) {
+  if (exclusive_use_ || !executor::row_locks(ground_.settings()) || ground_.row_locks.has_obstacle(ground_.gate.mark()))
+    return;
+  exclusive_use_ = ground_.row_locks.exclusive_uses().begin(reason, user_, call_->request);
+}
+
 bool OpenTransaction::lock_rows() {
+  const std::optional<ExclusiveUses::Reason> reason = row_locks_->wants_exclusive_lock();
+  reason ? note_exclusive_lock(*reason) : exclusive_use_.reset();
   if (allowance_.row_wait.count() > 0) row_wait_until_ = ground_.clock.now() + allowance_.row_wait;
   return wait([this] {
     row_locks_->wait(*turn_, [self = shared_from_this()] {

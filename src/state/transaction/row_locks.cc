@@ -1,22 +1,34 @@
 #include "transaction/row_locks.h"
 
+#include <unordered_set>
+
 #include "base/assert.h"
 #include "base/log.h"
 #include "executor/settings.h"
 
 namespace rq::transaction {
 
+void add_table_locks(std::vector<RowLock>& locks, const sql::TableSet& tables, RowLock::Modes modes) {
+  for (const std::string& name : tables.names()) locks.push_back({executor::RowSchema::id_of(name), modes});
+}
+
+// Any other table may be new, or have its sequence reset.
+void RowLocks::schema_changed(const sql::TableSet& in_use) {
+  if (in_use.is_all()) return;
+  std::unordered_set<std::uint64_t> kept;
+  for (const std::string& name : in_use.names()) kept.insert(executor::RowSchema::id_of(name));
+  rowids_.reset(kept);
+}
+
 Result<std::shared_ptr<const executor::RowSchema>> RowLocks::schema_of(executor::PrivateView& view,
                                                                        const Gate::Mark& mark) {
   if (!executor::row_locks(view.settings())) return nullptr;
   const std::lock_guard lock(schema_mutex_);
-  if (mark.all_written > all_written_) {  // a table may be new, or its sequence reset
-    all_written_ = mark.all_written;
-    rowids_.reset();
-  }
-  if (!schema_ || layout_ != view.layout()) {
+  const bool allows_triggers = executor::RowSchema::allows_triggers(view.settings());
+  if (!schema_ || layout_ != view.layout() || allows_triggers_ != allows_triggers) {
     RQ_TRY(schema_, executor::RowSchema::read(view.writer()));
     layout_ = view.layout();
+    allows_triggers_ = allows_triggers;
     if (!schema_->obstacle().empty())
       log::warn("store", "transactions take the write lock instead of row locks, because of " + schema_->obstacle());
   }
@@ -43,10 +55,8 @@ LockTable::Attempt RowLocks::try_lock_to_commit(LockTable::Owner owner, std::vec
   RQ_ASSERT(!use.used.is_all() && !use.written.is_all());
   const LockTable::Attempt rows = table_.try_lock(owner, wanted, LockTable::Order::AfterWaiters);
   if (rows != LockTable::Attempt::Granted) return rows;
-  for (const std::string& name : use.used.names())
-    wanted.push_back({executor::RowSchema::id_of(name), RowLock::kProbe});
-  for (const std::string& name : use.written.names())
-    wanted.push_back({executor::RowSchema::id_of(name), RowLock::kChange});
+  add_table_locks(wanted, use.used, RowLock::kProbe);
+  add_table_locks(wanted, use.written, RowLock::kChange);
   return table_.try_lock(owner, wanted, LockTable::Order::AfterWaiters);
 }
 

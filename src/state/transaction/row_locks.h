@@ -13,6 +13,7 @@
 #include "executor/private_view.h"
 #include "executor/row_schema.h"
 #include "executor/rowid_counters.h"
+#include "transaction/exclusive_uses.h"
 #include "transaction/gate.h"
 #include "transaction/lock_table.h"
 
@@ -22,12 +23,16 @@ namespace rq::transaction {
 inline constexpr RowLock kSharedDatabase{.key = 0, .modes = RowLock::kShare};
 inline constexpr RowLock kExclusiveDatabase{.key = 0, .modes = RowLock::kUpdate};
 
+void add_table_locks(std::vector<RowLock>& locks, const sql::TableSet& tables, RowLock::Modes modes);
+
 class RowLocks {
  public:
   explicit RowLocks(const Clock& clock) : rowids_(clock) {}
 
   LockTable& table() { return table_; }
   executor::RowidCounters& rowids() { return rowids_; }
+  ExclusiveUses& exclusive_uses() { return exclusive_uses_; }
+  void schema_changed(const sql::TableSet& in_use);  // as in Gate::Log
 
   // Of a view without changes; `mark` was taken before its snapshot. Null: row locks are off, or it has an obstacle.
   Result<std::shared_ptr<const executor::RowSchema>> schema_of(executor::PrivateView& view, const Gate::Mark& mark);
@@ -43,10 +48,11 @@ class RowLocks {
  private:
   LockTable table_;
   executor::RowidCounters rowids_;
+  ExclusiveUses exclusive_uses_;
   std::mutex schema_mutex_;  // guards the next three, and is held while the schema is read
   std::shared_ptr<const executor::RowSchema> schema_;
   executor::PrivateView::Layout layout_;  // of schema_
-  std::uint64_t all_written_ = 0;         // the newest Gate::Mark::all_written
+  bool allows_triggers_ = false;          // the same
   mutable std::mutex obstacle_mutex_;     // guards the rest
   std::string obstacle_;
   std::uint64_t obstacle_at_ = 0;

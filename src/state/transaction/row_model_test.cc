@@ -1,4 +1,5 @@
 // Seeded schedules of transactions with row locks, beside the other modes, single writes, migrations and failovers.
+// Two thirds are in edition 2, with triggers and FTS5.
 // RQ_MODEL_SEEDS sets the number of new seeds, and RQ_COMMIT_SEED the first. A single one prints its statements.
 #include <iostream>
 
@@ -26,7 +27,7 @@ class Client {
       : leader_(leader), program_(std::move(program)), replay_(std::move(replay)), machine_(mode) {
     const RowTransaction::Limits small{.preferred = 1500, .restored = 1000, .most = 3000};
     if (mode == Mode::ReadCommitted && executor::row_locks(leader.db.node.settings()) &&
-        !leader.locks.has_obstacle(leader.gate.mark()))
+        !leader.locks.has_obstacle(leader.gate.mark()) && !(leader.db.is_edition_2 && begins_with_migration()))
       rows_.emplace(leader.locks, machine_, leader.dice.one_in(6) ? small : RowTransaction::Limits());
     ++leader.unfinished;
     wake();
@@ -43,6 +44,10 @@ class Client {
   }
 
  private:
+  [[nodiscard]] bool begins_with_migration() const {
+    const auto first = std::ranges::find_if(program_, [](const Step& step) { return step.role < Role::Setting; });
+    return (sql::examine(first->sql) & sql::kSchema) != 0;
+  }
   void count(std::string_view path, bool is_reached = true) { leader_.counts[path] += is_reached ? 1 : 0; }
   void wake(State /*next*/ = {}) { leader_.post(std::bind_front(&Client::step, this)); }
 
@@ -183,7 +188,10 @@ class Client {
     count("insert in an old view", machine_.locks_rows() && rows_->has_old_view() && mark_.applied != applied_at_run_);
     count("deferred violation", machine_.locks_rows() && step_.role == Role::Commit && ran.went == View::Went::Failed);
     count("rollback to a savepoint", machine_.locks_rows() && step_.role == Role::RollbackTo);
-    count("migration", machine_.is_changing_schema() && ran.went == View::Went::Well);
+    const bool migrates = machine_.is_changing_schema() && ran.went == View::Went::Well;
+    count("migration", migrates);
+    count("migration beside row locks", migrates && !rows_ && leader_.locks.table().stats().locks > 1);
+    count("booking refused", machine_.locks_rows() && ran.outcome.results.find("taken") != std::string::npos);
     const bool may_fail = step_.role == Role::Optional || step_.role == Role::Commit;
     EXPECT_TRUE(may_fail || ran.outcome.failed == 0) << ran.outcome.results;
     respond(ran.outcome.failed == 0, ran.outcome.results);
@@ -197,7 +205,7 @@ class Client {
     choices_.push_back(machine_.locks_rows() ? rows_->choices() : std::nullopt);
     has_failed_ = !succeeded && step_.role != Role::Optional;
     if (!succeeded) return;
-    const std::size_t row = response.find("[[");
+    const std::size_t row = step_.role == Role::Optional ? std::string::npos : response.find("[[");
     const std::int64_t value = row == std::string::npos ? 0 : std::stoll(response.substr(row + 2));
     const bool has_final_ids = machine_.mode() != Mode::Concurrent;
     if (step_.role == Role::Reads) value_ = value;
@@ -268,7 +276,7 @@ void inject_fault(Leader& leader, std::deque<Client>& clients) {
   if (kind == 1) leader.withdraw_trials();
   if (kind == 2) leader.lose_responses();
   for (int i = 0; kind == 3 && i < 8; ++i)
-    leader.post_within(100, [&] { leader.clock.advance(Gate::Limits().turn), leader.gate.tick(); });
+    leader.post_within(100, [&] { leader.pass_time(Gate::Limits().turn); });
   if (kind != 4 || !leader.leads) return;
   leader.depose();
   leader.post_within(100, [&] {
@@ -284,11 +292,12 @@ void run_schedule(Leader& leader, std::deque<Client>& clients) {
     for (; count > 0; --count) leader.post_within(within, task);
   };
   repeat(3 + dice.below(3), 200, [&] {
-    const Mode mode = dice.one_in(leader.is_edition_2 ? 3 : 6) ? dice.pick(kOtherModes) : Mode::ReadCommitted;
+    const Mode mode = dice.one_in(leader.db.is_edition_2 ? 3 : 6) ? dice.pick(kOtherModes) : Mode::ReadCommitted;
     clients.emplace_back(leader, mode, leader.workload.transaction());
   });
   repeat(dice.below(4), 500, [&] { ++leader.unfinished, leader.write(leader.new_write()); });
   repeat(dice.below(3), 500, [&] { inject_fault(leader, clients); });
+  repeat(leader.workload.migrates() ? 6 : 0, 600, [&] { leader.pass_time(std::chrono::seconds(1)); });
   // Too little time passes here for a time limit to end a hang.
   for (int steps = 0, ticks = 0; steps < 20'000 && ticks < 45; ++steps) {
     if (!leader.tasks.empty()) {
@@ -296,8 +305,7 @@ void run_schedule(Leader& leader, std::deque<Client>& clients) {
       leader.now = task.key();
       task.mapped()();
     } else if (++ticks; leader.gate.next_deadline() != SteadyTime::max()) {
-      leader.clock.advance(std::chrono::milliseconds(100));
-      leader.gate.tick();
+      leader.pass_time(std::chrono::milliseconds(100));
     }
   }
   leader.gate.tick();  // for commits in doubt
@@ -313,6 +321,7 @@ void check_outcome(Leader& leader) {
   leader.counts["deadlock"] += locks.deadlocks;
   leader.counts["idle for too long"] += gate.turns_lost;
   EXPECT_EQ(leader.db.rows(kViolations), "");
+  EXPECT_EQ(leader.db.is_edition_2 ? leader.db.rows(kTriggerViolations) : "", "");
   std::istringstream rows(leader.db.rows("SELECT amount || ' ' || id FROM payment"));
   for (std::int64_t amount = 0, id = 0; rows >> amount >> id;) {
     const auto seen = leader.committed.extract(amount);
@@ -323,20 +332,27 @@ void check_outcome(Leader& leader) {
 }
 
 void run_seeds(std::uint64_t first, std::uint64_t end, Counts& counts) {
-  Databases db;
+  std::array<std::optional<Databases>, 2> editions;
   for (std::uint64_t seed = first; seed < end && !::testing::Test::HasFailure(); ++seed) {
     SCOPED_TRACE("RQ_MODEL_SEEDS=1 RQ_COMMIT_SEED=" + std::to_string(seed));
+    const bool is_edition_2 = seed % 3 != 0;
+    std::optional<Databases>& opened = editions.at(is_edition_2 ? 1 : 0);
+    Databases& db = opened ? *opened : opened.emplace(is_edition_2);
     db.write(kResetRows);
+    if (is_edition_2) db.write(kResetTriggerRows);
     Leader leader(db, counts, seed);
     std::deque<Client> clients;
     run_schedule(leader, clients);
-    EXPECT_EQ(leader.unfinished, 0) << "no progress";
+    EXPECT_EQ(leader.unfinished, 0) << "no progress, with " << leader.tasks.size() << " tasks, "
+                                    << leader.gate.stats().waiting_turns << " waiters at the gate, "
+                                    << leader.gate.stats().held_back << " writes held back and "
+                                    << leader.locks.table().stats().waiting << " waiters for rows";
     RQ_ASSERT(leader.unfinished == 0);  // waiting callbacks would outlive their clients
     check_outcome(leader);
     if (leader.workload.migrates()) db.write(kResetSchema);
     ASSERT_TRUE(seed % 8 != 0 || db.node.rig().image() == db.replica.image());
   }
-  EXPECT_EQ(db.rows("PRAGMA integrity_check"), "ok\n");
+  for (const auto& db : editions) EXPECT_EQ(db ? db->rows("PRAGMA integrity_check") : "ok\n", "ok\n");
 }
 
 TEST(RowLockModel, KeepsInvariantsInRandomSchedules) {
@@ -349,7 +365,7 @@ TEST(RowLockModel, KeepsInvariantsInRandomSchedules) {
   if (kSchedules != 1) run_seeds(0, kPerDatabase, counts);  // so that reaching every path does not depend on chance
   log::set_level(log::Level::Info);
   if (HasFailure() || kSchedules == 1) return;
-  EXPECT_EQ(counts.size(), 28U);
+  EXPECT_EQ(counts.size(), 32U);
   for (const auto& [path, count] : counts) EXPECT_GT(count, 0U) << path;
   std::cout << ::testing::PrintToString(counts) << '\n';
 }

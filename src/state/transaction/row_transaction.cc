@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "base/assert.h"
+#include "executor/settings.h"
 #include "executor/unit_steps.h"
 #include "sql/statement_facts.h"
 #include "sql/tokens.h"
@@ -45,8 +46,7 @@ RowTransaction::Kind RowTransaction::kind_of(const pb::Statement& statement) {
   scanner.next(facts);
   if (scanner.next(second)) return Kind::Unsupported;
   if (statement.describe() || facts.explain) return Kind::Other;
-  if (statement.locking().is_complex() || sql::same_name(facts.pragma_name, "defer_foreign_keys"))
-    return Kind::Unsupported;
+  if (sql::same_name(facts.pragma_name, "defer_foreign_keys")) return Kind::Unsupported;
   if (facts.verb == sql::Verb::Commit) return Kind::Commit;
   if (facts.verb == sql::Verb::Rollback) return Kind::RollbackTo;
   if (statement.has_locking() && facts.verb == sql::Verb::Update) return Kind::ClaimingUpdate;
@@ -66,14 +66,25 @@ void RowTransaction::begin_statement(const pb::Request& statement, Choices repla
   statement_ = statement;
   kind_ = kind_of(text());
   need_ = Need::Rows;
+  tables_ = has_table_locks_ && has_caught_up_too_often() && !machine_.is_control() ? Tables::Read : Tables::None;
+  recording_ = {};
   wanted_ = {kSharedDatabase};
   choices_ = std::move(replayed);
 }
 
-bool RowTransaction::skips_locked() const { return text().locking().wait() == Locking::SKIP_LOCKED; }
+bool RowTransaction::skips_locked() const {
+  return text().locking().wait() == Locking::SKIP_LOCKED && tables_ != Tables::Write;
+}
 
 int RowTransaction::claim() const {
+  if (has_table_locks_) return 0;
   return kind_ == Kind::ClaimingUpdate ? SQLITE_UPDATE : kind_ == Kind::ClaimingDelete ? SQLITE_DELETE : 0;
+}
+
+std::optional<ExclusiveUses::Reason> RowTransaction::wants_exclusive_lock() const {
+  if (need_ == Need::Rows) return std::nullopt;
+  const bool is_large = need_ == Need::ExclusiveIfPossible || recording_.status == Recording::Status::TooLarge;
+  return is_large ? ExclusiveUses::Reason::Size : ExclusiveUses::reason_of(statement_);
 }
 
 // ---- waiting
@@ -90,7 +101,8 @@ void RowTransaction::wait(Gate::Turn& turn, std::function<void()> wake) {
   };
   shared_.table().wait(owner_, wanted_,
                        {.keeps = held_,
-                        .is_optional = need_ == Need::ExclusiveIfPossible,
+                        .is_optional = need_ == Need::ExclusiveIfPossible || tables_ == Tables::Read,
+                        .is_wide = has_table_locks_ && (need_ != Need::Rows || tables_ != Tables::None),
                         .sql = text().sql().substr(0, kDeadlockSqlBytes),
                         .wake = std::move(woken)});
 }
@@ -102,8 +114,10 @@ void RowTransaction::woken(const LockTable::Wakeup& wakeup) {
   } else if (wakeup.reason == Reason::Canceled) {
     reject(SQLITE_BUSY,
            "database is locked: timed out waiting for a row that another transaction holds (busy_timeout)");
-  } else if (need_ == Need::ExclusiveIfPossible) {
-    limits_ = {.preferred = limits_.most, .restored = SIZE_MAX, .most = limits_.most};
+  } else if (need_ == Need::ExclusiveIfPossible || tables_ == Tables::Read) {
+    if (tables_ == Tables::Read) tables_ = Tables::None, restored_bytes_ = 0;
+    if (need_ == Need::ExclusiveIfPossible) limits_.preferred = limits_.most;
+    if (!has_table_locks_) limits_.restored = SIZE_MAX;
     wanted_ = {kSharedDatabase};
     repeat(Need::Rows);
   } else {
@@ -114,6 +128,7 @@ void RowTransaction::woken(const LockTable::Wakeup& wakeup) {
 bool RowTransaction::repeat(Need need) {
   need_ = need;
   if (need != Need::Rows) wanted_ = {kExclusiveDatabase};
+  if (need != Need::Rows && tables_ == Tables::Read) tables_ = Tables::None;
   machine_.repeat();
   return false;
 }
@@ -133,20 +148,32 @@ Result<> RowTransaction::restore(View& view, const Gate::Mark& mark, Term term, 
   term_ = term;
   in_earlier_views_ = total_;
   if (!machine_.locks_rows()) return std::exchange(log_, {}).restore(view, Purpose::Exclusive, limits);
-  if (!has_row_locks()) {
-    RQ_TRY(schema_, shared_.schema_of(view, mark));
+  has_table_locks_ = executor::has_table_locks(view.settings());
+  RQ_TRY(auto schema, shared_.schema_of(view, mark));
+  is_serial_schema_ = !schema;
+  if (schema && schema != schema_) {
+    log_.follow(*schema);
+    schema_ = std::move(schema);
   }
   restored_bytes_ += log_.bytes();
   return log_.restore(view, Purpose::RowLocks, limits);
 }
 
+bool RowTransaction::is_supported(const sql::TableUse& use) const {
+  if (kind_ == Kind::Unsupported) return false;
+  if (machine_.is_setting()) return machine_.is_initial_setting();
+  if (is_serial_schema_ || use.written.is_all()) return false;
+  if (!text().has_locking()) return true;
+  if (has_table_locks_) return tables_ != Tables::Write || !use.used.is_all();
+  return !text().locking().is_complex() && (use.written.empty() || claim() != 0);
+}
+
 void RowTransaction::compiled(sql::TableUse use) {
-  const bool writes = !use.written.empty();
-  const bool is_supported = machine_.is_setting()
-                                ? machine_.is_initial_setting()
-                                : schema_ && !use.written.is_all() && !(writes && text().has_locking() && claim() == 0);
-  if (!is_supported || kind_ == Kind::Unsupported) return void(repeat(Need::Exclusive));
-  if (restored_bytes_ > limits_.restored && !machine_.is_control()) return void(repeat(Need::ExclusiveIfPossible));
+  const int clauses = text().locking().clauses_size();
+  if (has_table_locks_ && text().has_locking() && (clauses == 0 || clauses > RQ_CLAUSES_MAX)) tables_ = Tables::Write;
+  if (!is_supported(use)) return void(repeat(Need::Exclusive));
+  if (!has_table_locks_ && has_caught_up_too_often() && !machine_.is_control())
+    return void(repeat(Need::ExclusiveIfPossible));
   if (kind_ == Kind::Commit && !log_.deferred_checks().empty()) use.used = machine_.used().used;
   // Otherwise, each row of a batch would apply all earlier ones again whenever somebody else commits.
   const bool is_blind = kind_ == Kind::PlainInsert || (kind_ == Kind::Savepoint && inserted_into_);
@@ -164,8 +191,9 @@ void RowTransaction::begin_run(View& view) {
   // Otherwise workers could starve a statement that wants many jobs. A replay has had its rows before any waiter.
   const auto order = choices_ ? LockTable::Order::BeforeWaiters : LockTable::Order::AfterWaiters;
   executor::RowRecorder::Options options{
-      .locking = text().has_locking() ? &text().locking() : nullptr,
+      .locking = text().has_locking() && tables_ != Tables::Write ? &text().locking() : nullptr,
       .claim = claim(),
+      .locks_subqueries = has_table_locks_,
       .is_upsert = kind_ == Kind::Upsert,
       .earlier = choices_,
       .is_available = [this, order](const RowLock& lock) { return shared_.table().is_available(owner_, lock, order); },
@@ -176,11 +204,16 @@ void RowTransaction::begin_run(View& view) {
 bool RowTransaction::end_run(Gate::Turn& turn, View& view, std::optional<View::Went> went) {
   RQ_ASSERT(!recorder_);
   if (!skips_locked() && recording_.choices.size() > (choices_ ? choices_->size() : 0)) choices_ = recording_.choices;
+  if (recording_.status == Recording::Status::Unlockable && has_table_locks_) {
+    tables_ = Tables::Write;
+    return repeat(Need::Rows);
+  }
   if (recording_.status != Recording::Status::Complete) {
     const bool could_continue = recording_.status == Recording::Status::TooLarge && limits_.preferred < limits_.most;
     return repeat(could_continue ? Need::ExclusiveIfPossible : Need::Exclusive);
   }
-  if (!went || (has_old_view_ && went != View::Went::Well)) return repeat(Need::Rows);
+  if (recording_.has_searching_trigger) inserted_into_.reset();
+  if (!went || (has_old_view_ && (went != View::Went::Well || !inserted_into_))) return repeat(Need::Rows);
   if (machine_.is_setting()) return log_.add_setting(statement_), true;
   wanted_ = {kSharedDatabase};
   wanted_.insert(wanted_.end(), recording_.locks.begin(), recording_.locks.end());
@@ -192,17 +225,46 @@ bool RowTransaction::end_run(Gate::Turn& turn, View& view, std::optional<View::W
     return reject(SQLITE_CONSTRAINT_FOREIGNKEY, "FOREIGN KEY constraint failed");
 
   using Attempt = LockTable::Attempt;
-  const bool waits = text().locking().wait() == Locking::WAIT;
-  const auto order = waits ? LockTable::Order::AfterWaiters : LockTable::Order::BeforeWaiters;
-  const Attempt attempt = commits ? shared_.try_lock_to_commit(owner_, wanted_, {.written = machine_.used().written})
-                          : wanted_.size() > 1 ? shared_.table().try_lock(owner_, wanted_, order)
-                                               : Attempt::Granted;
+  const Attempt attempt = try_lock(turn, *went);
   if (attempt == Attempt::Granted) return accept(turn, view, *went), true;
   if (attempt == Attempt::Blocked && text().locking().wait() == Locking::NOWAIT)
     return reject(SQLITE_BUSY, "database is locked: another transaction holds a row of this query (NOWAIT)");
   if (skips_locked()) wait_only_for_other_locks();
   if (text().locking().wait() == Locking::NOWAIT) wanted_ = {kSharedDatabase};
   return repeat(Need::Rows);
+}
+
+// A statement that locks no row needs no share of its tables.
+std::vector<RowLock> RowTransaction::table_locks() const {
+  std::vector<RowLock> locks;
+  if (!has_table_locks_ || (recording_.locks.empty() && tables_ == Tables::None)) return locks;
+  const sql::TableUse use = machine_.tables();
+  add_table_locks(locks, use.used,
+                  tables_ == Tables::Write  ? RowLock::kWriteTable
+                  : tables_ == Tables::Read ? RowLock::kReadTable
+                                            : RowLock::kReferToTable);
+  add_table_locks(locks, text().has_locking() ? use.used : use.written, RowLock::kChangeTable);
+  return locks;
+}
+
+LockTable::Attempt RowTransaction::try_lock(Gate::Turn& turn, View::Went went) {
+  using enum LockTable::Attempt;
+  using Order = LockTable::Order;
+  if (went == View::Went::Commit) {
+    const auto attempt = shared_.try_lock_to_commit(owner_, wanted_, {.written = machine_.used().written});
+    if (attempt != Granted || turn.begin_commit()) return attempt;
+    wanted_ = {kSharedDatabase};
+    return Stale;
+  }
+  const std::vector<RowLock> tables = table_locks();
+  wanted_.insert(wanted_.end(), tables.begin(), tables.end());
+  if (wanted_.size() == 1) return Granted;
+  // Workers must not starve a statement that waits for their table.
+  if (const auto attempt = skips_locked() ? shared_.table().try_lock(owner_, tables, Order::AfterWaiters) : Granted;
+      attempt != Granted)
+    return attempt;
+  const bool waits = !skips_locked() && text().locking().wait() != Locking::NOWAIT;
+  return shared_.table().try_lock(owner_, wanted_, waits ? Order::AfterWaiters : Order::BeforeWaiters);
 }
 
 // If another transaction has one of its rows by now, the next run chooses others. Otherwise, a claim needs a further
@@ -223,9 +285,9 @@ Result<bool> RowTransaction::add_locks_of_foreign_keys(View& view, View::Went we
   bool has_parents = true;
   if (went == View::Went::Lost) return has_parents;
   for (const KeyCheck& check : at_commit ? log_.deferred_checks() : std::span<const KeyCheck>(recording_.checks)) {
-    if (check.key->is_deferred != at_commit || (check.finds == KeyCheck::Finds::Child && went != View::Went::Failed))
-      continue;
-    RQ_TRY(const bool found, check.lock_other_row(view.writer(), wanted_));
+    if (check.key == nullptr || check.key->is_deferred != at_commit) continue;
+    if (check.finds == KeyCheck::Finds::Child && went != View::Went::Failed) continue;
+    RQ_TRY(const bool found, check.lock_other_rows(view.writer(), wanted_));
     has_parents = has_parents && found;
   }
   return has_parents;

@@ -26,9 +26,8 @@ class RowTransaction {
   using View = executor::PrivateView;
   using Choices = std::optional<std::vector<executor::RowChoice>>;
   struct Limits {  // of executor::RowLog::bytes()
-    // Beyond either, it takes the exclusive lock, unless that would be a deadlock.
-    std::size_t preferred = 8U << 20;
-    std::size_t restored = 64U << 20;  // summed over all its views
+    std::size_t preferred = 8U << 20;  // beyond this, it takes the exclusive lock, unless that would be a deadlock
+    std::size_t restored = 64U << 20;  // summed over all its views; the same, or with table locks it takes those
     std::size_t most = 256U << 20;     // beyond this, it does in any case
   };
 
@@ -63,10 +62,13 @@ class RowTransaction {
     std::size_t texts = 0, bytes = 0;
   };
   [[nodiscard]] const Total& in_earlier_views() const { return in_earlier_views_; }  // the statements that have counted
+  [[nodiscard]] std::optional<ExclusiveUses::Reason> wants_exclusive_lock() const;  // in LockingRows
   [[nodiscard]] LockTable::Owner owner() const { return owner_; }
 
  private:
   enum class Need : std::uint8_t { Rows, ExclusiveIfPossible, Exclusive };
+  // What a statement locks beside its rows: nothing, its tables against changes, or those instead of a locking clause.
+  enum class Tables : std::uint8_t { None, Read, Write };
   enum class Kind : std::uint8_t {
     Other,
     PlainInsert,  // without a query, so it depends only on the rows and keys that it locks
@@ -82,8 +84,12 @@ class RowTransaction {
   static Kind kind_of(const pb::Statement& statement);
   [[nodiscard]] const pb::Statement& text() const { return statement_.statements(0); }
   [[nodiscard]] bool has_row_locks() const { return held_ > 1; }
+  [[nodiscard]] bool has_caught_up_too_often() const { return restored_bytes_ > limits_.restored; }
   [[nodiscard]] bool skips_locked() const;
   [[nodiscard]] int claim() const;  // as in executor::RowRecorder::Options
+  [[nodiscard]] bool is_supported(const sql::TableUse& use) const;
+  std::vector<RowLock> table_locks() const;
+  LockTable::Attempt try_lock(Gate::Turn& turn, View::Went went);
   void wait_only_for_other_locks();
   void woken(const LockTable::Wakeup& wakeup);
   bool repeat(Need need);
@@ -94,8 +100,8 @@ class RowTransaction {
   Machine& machine_;
   Limits limits_;
   const LockTable::Owner owner_;
-  bool is_shared_ = false;
-  std::shared_ptr<const executor::RowSchema> schema_;  // null: row locks cannot be used
+  bool is_shared_ = false, has_table_locks_ = false, is_serial_schema_ = false;
+  std::shared_ptr<const executor::RowSchema> schema_;  // the last one that allowed row locks
   Term term_;
   executor::RowLog log_;
   Total total_, in_earlier_views_;
@@ -109,6 +115,7 @@ class RowTransaction {
   pb::Request statement_;
   Kind kind_ = Kind::Other;
   Need need_ = Need::Rows;
+  Tables tables_ = Tables::None;
   bool has_old_view_ = false;
   std::vector<RowLock> wanted_;
   Choices choices_;

@@ -23,12 +23,18 @@ using Payments = std::map<std::int64_t, std::int64_t>;  // the ID of each amount
 
 // Many schedules share them, because opening them costs more than a schedule.
 struct Databases {
-  Databases() {
+  explicit Databases(bool edition_2) : is_edition_2(edition_2) {
     node.rig().options().foreign_keys = replica.options().foreign_keys = true;
     node.open();
     replica.open();
     write(kSchema);
     write(kResetSchema);
+    if (is_edition_2) {
+      pb::Request request = executor::test::execute({"PRAGMA edition=2"});
+      request.set_may_set_edition(true);
+      EXPECT_EQ(apply({request})[0].failed, 0U);
+      write(kTriggers);
+    }
     reader.reset(node.rig().reader(), sqlite3_close);
   }
   [[nodiscard]] std::string rows(const std::string& sql) const { return executor::test::Rig::rows(reader.get(), sql); }
@@ -54,6 +60,7 @@ struct Databases {
     return {&**taken, [this, taken](View*) { idle_views.emplace_back(taken)->end(); }};
   }
 
+  const bool is_edition_2;
   executor::test::Node node;
   executor::test::Rig replica;
   std::shared_ptr<sqlite3> reader;
@@ -88,7 +95,8 @@ struct Leader final : Gate::Log, Committer::Host {
   [[nodiscard]] Index applied() const override { return Index{done}; }
   [[nodiscard]] Index term_start() const override { return first_of_term; }
   void newest(std::function<void(Index)> told) override { post(std::bind_front(told, Index{done + log.size()})); }
-  [[nodiscard]] bool has_table_locks() const override { return is_edition_2; }
+  [[nodiscard]] bool has_table_locks() const override { return db.is_edition_2; }
+  void schema_changed(const sql::TableSet& in_use) override { locks.schema_changed(in_use); }
   Result<Committer::Snapshot> open_snapshot() override { return Committer::Snapshot{db.view(), db.term, true}; }
   std::optional<Error> refusal() override { return std::nullopt; }
   void propose(std::vector<Committer::Unit> units) override {
@@ -175,14 +183,23 @@ struct Leader final : Gate::Log, Committer::Host {
   void write(const pb::Request& request) {
     const bool changes_only_rows = (sql::examine(request) & sql::kMoreThanRows) == 0;
     if (auto pass = changes_only_rows ? gate.enter() : std::nullopt) return hand_over(request, *std::move(pass));
+    find_tables(request);
+  }
+  void find_tables(const pb::Request& request) {
     post([=, this, mark = gate.mark(), use = db.view()->uses_of(request)] {
       const auto entered = std::bind_front(&Leader::hand_over, this, request);
-      const auto give_up = [=, this] { ++counts["trial given up"], gate.enter(use, mark, entered); };
-      gate.enter(use, mark, entered, nullptr, [=, this] { start_trial(request, use, give_up); });
+      const auto recompile = [=, this] { ++counts["write compiled again"], find_tables(request); };
+      const auto give_up = [=, this] {
+        ++counts["trial given up"];
+        gate.enter(use, mark, entered, nullptr, {.share = nullptr, .recompile = recompile});
+      };
+      const auto share = [=, this](const sql::TableUse& tables) { start_trial(request, tables, give_up); };
+      gate.enter(use, mark, entered, nullptr, {share, recompile});
     });
   }
   void hand_over(const pb::Request& request, Gate::Pass pass) {
     ++counts["plain write"];
+    counts["schema change beside row locks"] += (sql::examine(request) & sql::kSchema) != 0 && locks.table().stats().locks > 1;
     post([=, this, waiter = std::make_shared<Commit>(*this, std::move(pass))] { propose({term, request, waiter}); });
   }
   void start_trial(const pb::Request& request, const sql::TableUse& use, const std::function<void()>& give_up) {
@@ -205,6 +222,11 @@ struct Leader final : Gate::Log, Committer::Host {
     const TrialWrite::Host host{with_view, submit, give_up, withdrawn};
     std::make_shared<TrialWrite>(gate, locks, request, use, host)->start();
   }
+  void pass_time(std::chrono::nanoseconds time) {
+    clock.advance(time);
+    locks.table().update_priorities(clock.now());
+    gate.tick();
+  }
   void withdraw_trials() {
     withdraws = true;
     gate.tick();
@@ -214,8 +236,7 @@ struct Leader final : Gate::Log, Committer::Host {
   Databases& db;
   Counts& counts;
   Dice dice;
-  Workload workload{dice};
-  const bool is_edition_2 = !dice.one_in(3);
+  Workload workload{dice, db.is_edition_2};
   int now = 0, unfinished = 0;
   bool leads = true, withdraws = false;
   Term term = db.term;

@@ -397,6 +397,7 @@ SteadyTime Transactions::look() {
   }
   const std::vector<std::shared_ptr<OpenTransaction>> open = all();
   for (const auto& transaction : open) next = std::min(next, transaction->check(now));
+  around_.row_locks.table().update_priorities(now);
   around_.gate.tick();  // after them, so that no waiter is refused because of a holder that has expired
   next = std::min(next, around_.gate.next_deadline());
   const bool any_reads = std::ranges::any_of(open, &OpenTransaction::keeps_snapshot);

@@ -60,7 +60,8 @@ void TrialWrite::lock_tables() {
 
 void TrialWrite::run(const Snapshot& snapshot) {
   if (!record(snapshot).value_or(false)) return give_up();  // the write itself reports an error that persists
-  if (shared_.try_lock_to_commit(owner_, wanted_, use_) != LockTable::Attempt::Granted) return wait();
+  if (shared_.try_lock_to_commit(owner_, wanted_, use_) != LockTable::Attempt::Granted || !turn_->begin_commit())
+    return wait();
   Result<Gate::Pass> pass = turn_->commit();
   if (!pass) return give_up();
   for (const executor::RowChoice& rowid : rowids_) request_.mutable_trial()->add_rowids(rowid.value);
@@ -73,7 +74,8 @@ void TrialWrite::run(const Snapshot& snapshot) {
 Result<bool> TrialWrite::record(const Snapshot& snapshot) {
   executor::PrivateView& view = snapshot.view;
   RQ_TRY(const auto schema, shared_.schema_of(view, snapshot.mark));
-  if (schema && may_be_redundant(request_)) return is_redundant(request_, view);
+  RQ_TRY(const std::optional<bool> redundant, is_redundant(request_, view));
+  if (schema && redundant) return *redundant;
   if (!schema || (schema->reads_counters() && !request_.has_session())) return false;
   if (!(use_.covers(view.uses_of(request_)) || (use_.written.empty() && is_mistaken(request_, view)))) return false;
   if (!request_.has_trial()) request_.mutable_trial()->set_seed(snapshot.context.seed);
@@ -89,8 +91,10 @@ Result<bool> TrialWrite::record(const Snapshot& snapshot) {
   rowids_ = std::move(recording.choices);
   wanted_ = std::move(recording.locks);
   wanted_.push_back(kSharedDatabase);
+  add_table_locks(wanted_, use_.used, RowLock::kReferToTable);
+  add_table_locks(wanted_, use_.written, RowLock::kChangeTable);
   for (const executor::KeyCheck& check : recording.checks)
-    if (check.finds == executor::KeyCheck::Finds::Parent) RQ_CHECK(check.lock_other_row(view.writer(), wanted_));
+    if (check.finds == executor::KeyCheck::Finds::Parent) RQ_CHECK(check.lock_other_rows(view.writer(), wanted_));
   return true;
 }
 

@@ -1,0 +1,50 @@
+// ExclusiveUses: counts the requests for the exclusive lock of a database with row locks, and knows those in progress
+// (docs/reference/row-locks.md#what-stays-serial).
+//
+// Threads: any. Crash behavior: it stores nothing.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "command/command.pb.h"
+
+namespace rq::transaction {
+
+class ExclusiveUses {
+ public:
+  enum class Reason : std::uint8_t { Vacuum, Load, Setting, SchemaChange, SerialTransaction, Size, Statement };
+  struct Description {
+    std::string_view name, cause, advice;
+  };
+  static constexpr auto kReasons = std::to_array<Description>(
+      {{"vacuum", "VACUUM", "run it when few transactions are open"},
+       {"load", "a load", "run it when few transactions are open"},
+       {"setting", "a PRAGMA that sets something", "set it once, and outside of a transaction"},
+       {"schema_change", "a schema change", "use edition 2, and change the schema before any row of a transaction"},
+       {"serial_transaction", "a serializable transaction", "use edition 2, or the mode read_committed"},
+       {"size", "the size of a transaction", "split it into several transactions"},
+       {"statement", "a statement that cannot use row locks", "see What stays serial in the manual"}});
+  struct Use {
+    Reason reason = Reason::Statement;
+    std::string user, sql;
+  };
+  using Handle = std::shared_ptr<const Use>;  // the use lasts as long as this
+
+  static Reason reason_of(const pb::Request& request);
+  [[nodiscard]] Handle begin(Reason reason, std::string user, const pb::Request& request);
+  [[nodiscard]] Handle oldest() const;  // null: none is in progress
+  [[nodiscard]] std::int64_t count(std::size_t reason) const;
+
+ private:
+  mutable std::mutex mutex_;  // guards the rest
+  std::vector<std::weak_ptr<const Use>> uses_;
+  std::array<std::int64_t, kReasons.size()> counts_{};
+};
+
+}  // namespace rq::transaction
