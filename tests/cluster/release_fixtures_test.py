@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The data directory and the backups of each release since Release 4 open whole.
+"""The data directory and the backups of each release since Release 4, and of feature version 22, open whole.
 
 usage: release_fixtures_test.py [name...]
        RQLITED=THE_RELEASE release_fixtures_test.py --write-fixture tests/cluster/data/release-COMMIT.tar.gz
@@ -22,7 +22,7 @@ sys.path += [str(DATA.parents[2] / "tools"), str(DATA.parents[2] / "clients/pyth
 import rqlitepp  # noqa: E402
 from release_builds import releases  # noqa: E402
 
-FIXTURES = [f"release-{release.commit}" for release in releases() if release.number >= 4]
+FIXTURES = [f"release-{release.commit}" for release in releases() if release.number >= 4] + ["feature-version-22"]
 BACKUPS = {"backup.sqlite": "", "backup.sql": "?fmt=sql", "backup.sqlite.gz": "?compress"}
 TABLE = "CREATE TABLE t(id INTEGER PRIMARY KEY, v)"
 VALUES = ["NULL", "1 << 62", "0.1", "'é'", "randomblob(9)", "CURRENT_TIMESTAMP", "uuid4()", "md5('a')", "exp(1)"]
@@ -65,6 +65,20 @@ def write_entries_of_release_6(node):
     node.json("POST", "/db/erase/responses")
 
 
+def write_entries_of_edition_2(node):
+    """Feature versions 22 and 23."""
+    node.execute("PRAGMA edition=2")
+    node.execute("CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(p REFERENCES p ON DELETE CASCADE)")
+    node.execute("CREATE VIRTUAL TABLE f USING fts5(v)", "INSERT INTO p VALUES(1)")
+    node.execute("CREATE TRIGGER g AFTER INSERT ON c BEGIN INSERT INTO f VALUES(random()); END")
+    with contextlib.closing(rqlitepp.connect(f"rqlite://{node.http_addr}?transaction_mode=read_committed")) as own:
+        own.execute("INSERT INTO c VALUES(1)")
+        own.commit()
+    rebuild = ["DROP TABLE p", "CREATE TABLE p(id INTEGER PRIMARY KEY)", "INSERT INTO p VALUES(1)"]
+    node.execute(*rebuild, query="?transaction")
+    node.execute(insert("(SELECT group_concat(p || v) FROM c, f)"), "DROP TABLE c; DROP TABLE p; DROP TABLE f")
+
+
 @contextlib.contextmanager
 def killed_directory(node, path):
     """Yields a new fixture that has the node's directory, except for the file that only reserves space."""
@@ -84,6 +98,7 @@ def write_fixture(path):
         node.request("POST", "/db/execute", [insert(1)], headers={"Idempotency-Key": "creates sqlite_rq_once"})
         write_entries_of_release_5(node)
         write_entries_of_release_6(node)
+        write_entries_of_edition_2(node)
         create(node, "shop", TABLE, insert("random()"))
         expected = {"response": idempotent_write(node)} | {name: rows(node, name, CONTENT) for name in ("main", "shop")}
         (base / "expected.json").write_text(json.dumps(expected))

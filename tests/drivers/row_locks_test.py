@@ -2,7 +2,6 @@
 """Row locks on a cluster: the cases that seeded schedules do not reach. Database.play() explains the scripts."""
 
 import json
-import re
 from pathlib import Path
 
 from interleavings_test import in_background, run_tests
@@ -206,10 +205,13 @@ def test_the_wal_restarts_while_transactions_are_open():
 
 
 def test_automatic_maintenance_does_not_roll_back_a_job():
-    with Database(1, ["-tx-turn-timeout=100ms", "-log-level=debug", "-auto-optimize-int=2s"]) as db, db.case(SCHEMA):
-        db.play(f"a: {ONE}")
-        wait_for(lambda: re.search("postponed automatic|database optimized", db.node.log()), "the maintenance", 120)
-        db.play(f"a: {TWO} | a: COMMIT | x: {VALUES} -> 1 1 0")
+    flags = ["-tx-turn-timeout=100ms", "-log-level=debug", "-auto-optimize-int=1s"]
+    for edition, event in ((1, "postponed automatic"), (2, "database optimized")):
+        with Database(1, flags, edition) as db, db.case(SCHEMA):
+            db.play(f"a: {ONE}")
+            earlier = db.node.log().count(event)
+            wait_for(lambda event=event, earlier=earlier: db.node.log().count(event) > earlier, event, 120)
+            db.play(f"a: {TWO} | a: COMMIT | x: {VALUES} -> 1 1 0")
 
 
 def test_only_a_schema_statement_with_an_effect_waits_for_a_job():

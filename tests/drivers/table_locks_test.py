@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Serial transactions, schema changes and other table locks beside row locks, in edition 2. Database.play() explains the scripts."""
+"""Serial transactions, schema changes and table locks beside row locks, in edition 2.
+Database.play() explains the scripts."""
 
 import contextlib
 import random
@@ -114,6 +115,19 @@ def test_a_script_and_a_typo_need_no_exclusive_lock():
         db.node.execute("CREATE TABLE u(k); INSERT INTO u SELECT v FROM job; CREATE INDEX i ON u(k)", ONE)
         assert "no such column" in db.node.request("POST", "/db/execute?transaction", [ONE, "UPDATE t SET typo = 1"])[1]
         db.play("a: COMMIT | x: SELECT k FROM u -> 0 0 | x: SELECT v FROM t -> 1 0")
+
+
+def test_a_follower_that_has_not_used_a_full_text_table_applies_a_trigger_on_it():
+    schema = """; CREATE VIRTUAL TABLE f USING fts5(v); INSERT INTO f(rowid, v) SELECT id, v FROM t;
+        CREATE TRIGGER g AFTER UPDATE ON t BEGIN UPDATE f SET v = new.v WHERE rowid = new.id; END"""
+    with Database(2, edition=2) as db, db.case(SCHEMA + schema):
+        db.play(f"x: ALTER TABLE job ADD w | a: {ONE} | x: {TWO} | a: COMMIT | x: SELECT rowid FROM f('1') -> 1 2")
+
+
+def test_deleting_the_sequence_resets_the_ids():
+    new = "a: INSERT INTO u DEFAULT VALUES RETURNING id -> 1 | a: COMMIT"
+    with Database(1, edition=2) as db, db.case("CREATE TABLE u(id INTEGER PRIMARY KEY AUTOINCREMENT)"):
+        db.play(f"{new} | x: DELETE FROM u | x: DELETE FROM SQLITE_SEQUENCE | {new}")
 
 
 def test_a_locking_clause_in_a_subquery_locks_its_rows():

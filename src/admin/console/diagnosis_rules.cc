@@ -146,10 +146,9 @@ void add_workload(pb::Workload& sum, const pb::Workload& more, int expenses_max)
 
 void keep_worst(pb::Workload& workload, int expenses_max) {
   auto& all = *workload.mutable_expenses();
-  std::sort(all.pointer_begin(), all.pointer_end(),
-            [](const Expense* a, const Expense* b) {
-              return std::pair(cost_us(*a), b->kind()) > std::pair(cost_us(*b), a->kind());
-            });
+  std::sort(all.pointer_begin(), all.pointer_end(), [](const Expense* a, const Expense* b) {
+    return std::pair(cost_us(*a), b->kind()) > std::pair(cost_us(*b), a->kind());
+  });
   if (all.size() > expenses_max) all.DeleteSubrange(expenses_max, all.size() - expenses_max);
 }
 

@@ -233,7 +233,8 @@ void put_transactions(Exposition& out, const store::Store& store) {
               "Times an interactive transaction timed out waiting for the write lock.", stats.busy);
   out.counter("rqlite_transactions_moved_total",
               "Times an interactive transaction was transparently replayed on a newer snapshot.", stats.moved);
-  out.counter("rqlite_exclusive_locks_total", "Requests for the exclusive lock of a database with row locks, by reason.");
+  out.counter("rqlite_exclusive_locks_total",
+              "Requests for the exclusive lock of a database with row locks, by reason.");
   for (std::size_t reason = 0; reason < transaction::ExclusiveUses::kReasons.size(); ++reason)
     out.sample(store.row_locks().exclusive_uses().count(reason),
                {{"reason", transaction::ExclusiveUses::kReasons.at(reason).name}});

@@ -23,8 +23,8 @@ std::string take_object_name(TokenCursor& tokens) {
 
 // The beginning of CREATE, ALTER or DROP.
 struct Definition {
-  std::string kind;   // table, view, index or trigger
-  std::string name;   // of a new index or trigger: that of its table
+  std::string kind;         // table, view, index or trigger
+  std::string name;         // of a new index or trigger: that of its table
   bool is_ordinary = true;  // not a virtual table of another module than FTS5
 
   explicit Definition(std::string_view text) {
@@ -89,7 +89,8 @@ class ScriptScope {
     const bool is_local = has_session || (examine(text) & kMany) != 0;
     StatementScanner scanner(text);
     for (StatementFacts facts; scanner.next(facts);)
-      if (!(facts.verb == Verb::Pragma ? affects_only_its_request(facts, is_local) : add_statement(facts))) return false;
+      if (!(facts.verb == Verb::Pragma ? affects_only_its_request(facts, is_local) : add_statement(facts)))
+        return false;
     return true;
   }
 

@@ -286,7 +286,7 @@ typedef struct rq_row_hooks {
   void (*searching)(void* context); /* a trigger is about to depend on rows that it finds in any other way */
   void (*text_changing)(void* context, const rq_text_change* change);
   void (*text_changed)(void* context, const rq_text_change* change, int has_succeeded, sqlite3_int64 new_rowid);
-  /* The number of the clause, and then for each table its root, and its rowid or else the columns of its primary key. */
+  /* The number of the clause, and for each table its root, and its rowid or else the columns of its primary key. */
   void (*returned)(void* context, sqlite3_value* keys, int count);
   int (*is_available)(void* context, sqlite3_value* keys, int count);
   void (*unlockable)(void* context);  /* the rows of a clause cannot be reported, so the statement fails to compile */

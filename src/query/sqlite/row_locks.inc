@@ -140,8 +140,8 @@ static int update_virtual_table(sqlite3* db, sqlite3_vtab* table, int count, sql
   const rq_row_hooks* const hooks = db->row_hooks;
   if (hooks == 0 || hooks->text_changing == 0) return table->pModule->xUpdate(table, count, values, rowid);
   const Fts5Config* const config = table->pModule->xUpdate == fts5UpdateMethod ? ((Fts5Table*)table)->pConfig : 0;
-  const int reads_content =
-      config != 0 && config->eContent == FTS5_CONTENT_EXTERNAL && sqlite3_value_type(values[0]) != SQLITE_NULL;
+  const int reads_content = config != 0 && config->eContent == FTS5_CONTENT_EXTERNAL &&
+                            sqlite3_value_type(values[0]) != SQLITE_NULL;
   const Table* const content = reads_content ? content_by_rowid(db, config) : 0;
   /* A value with a locale has a header that differs between connections. */
   if (config == 0 || config->bLocale || (reads_content && content == 0)) {

@@ -1,6 +1,7 @@
 /* How a query with a locking clause reports and skips its rows (patches/row_locks.patch).
 **
-** Select.locking_clause is the number of its clause, from 1. A subquery or view in its FROM clause inherits that. SQLite
+** Select.locking_clause is the number of its clause, from 1. A subquery or view in its FROM clause inherits that.
+*SQLite
 ** does not merge such a query into another. */
 
 enum { kInherited = 128 };
@@ -57,8 +58,8 @@ static int is_table(const SrcItem* item) { return !item->fg.isSubquery && IsOrdi
 
 /* As in PostgreSQL, a function has no rows to lock. */
 static int is_json_function(const SrcItem* item) {
-  return item->fg.isTabFunc && (sqlite3_stricmp(item->zName, "json_each") == 0 ||
-                                sqlite3_stricmp(item->zName, "json_tree") == 0);
+  return item->fg.isTabFunc &&
+         (sqlite3_stricmp(item->zName, "json_each") == 0 || sqlite3_stricmp(item->zName, "json_tree") == 0);
 }
 
 static int is_named(const rq_locking_clause* clause, const SrcItem* item) {
@@ -150,7 +151,8 @@ static int code_locking_query(Parse* parse, Select* select, SelectDest* destinat
   select->locking_clause = mark;
   sqlite3VdbeEndCoroutine(vdbe, source.iSDParm);
   const int keys = source.nSdst - columns;
-  while (select->pEList->nExpr > columns) sqlite3ExprDelete(parse->db, select->pEList->a[--select->pEList->nExpr].pExpr);
+  while (select->pEList->nExpr > columns)
+    sqlite3ExprDelete(parse->db, select->pEList->a[--select->pEList->nExpr].pExpr);
 
   if (destination->eDest == SRT_Coroutine && destination->iSdst == 0) {
     destination->iSdst = parse->nMem + 1;

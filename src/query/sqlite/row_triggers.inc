@@ -60,6 +60,7 @@ static int code_key_of_step(Parse* parse, const TriggerStep* step) {
   const Expr* key = value == where->pLeft ? where->pRight : where->pLeft;
   if (key->op == TK_DOT && !is_new_or_old(key)) key = key->pRight;
   if (key->op != TK_ID || !is_new_or_old(value)) return 0;
+  if (sqlite3ViewGetColumnNames(parse, table) != 0) return 0; /* a virtual table may not be connected yet */
   const int column = sqlite3ColumnIndex(table, key->u.zToken), is_rowid = names_rowid(table, key->u.zToken);
   const Index* const index = is_rowid ? 0 : unique_index_on(table, column);
   if (!is_rowid && index == 0) return 0;

@@ -20,8 +20,7 @@ struct RowLock {
     const auto excludes = [](Modes strong, Modes weak) {
       return ((strong & kUpdate) != 0 && (weak & (kKeyShare | kShare | kNoKeyUpdate | kUpdate)) != 0) ||
              ((strong & kNoKeyUpdate) != 0 && (weak & (kShare | kNoKeyUpdate)) != 0) ||
-             ((strong & kChange) != 0 && (weak & kProbe) != 0) ||
-             ((strong & kAllRows) != 0 && (weak & kSomeRows) != 0);
+             ((strong & kChange) != 0 && (weak & kProbe) != 0) || ((strong & kAllRows) != 0 && (weak & kSomeRows) != 0);
     };
     return excludes(a, b) || excludes(b, a);
   }

@@ -22,7 +22,7 @@ class RowLog {
   void add_setting(pb::Request setting);
   void add(PrivateView& view, const pb::Statement& original, Recording lasting);
   void roll_back_to(std::size_t savepoint);  // before add()
-  void follow(const RowSchema& next);       // while the previous one still exists
+  void follow(const RowSchema& next);        // while the previous one still exists
 
   enum class Purpose : std::uint8_t {
     RowLocks,

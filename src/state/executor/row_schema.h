@@ -55,7 +55,7 @@ class RowSchema {
     Positions key;  // identifies a row: the rowid, or the primary key of a table without one
     bool has_rowid = true;
     bool is_shadow = false;  // of an FTS5 table
-    Positions primary_key;  // as declared
+    Positions primary_key;   // as declared
     std::vector<const ForeignKey*> parents, children;
     std::vector<const ForeignKey*> referenced;  // one of each group of `children` with has_same_check()
     sql::TableSet child_tables;
@@ -72,8 +72,8 @@ class RowSchema {
 
   // What keeps this schema from using row locks, such as `trigger "audit"`. Empty: nothing.
   [[nodiscard]] const std::string& obstacle() const { return obstacle_; }
-  [[nodiscard]] bool reads_counters() const { return reads_counters_; }  // in a view, a default or a check
-  [[nodiscard]] const Tree* tree(unsigned root_page) const;              // null: it is SQLite's own
+  [[nodiscard]] bool reads_counters() const { return reads_counters_; }      // in a view, a default or a check
+  [[nodiscard]] const Tree* tree(unsigned root_page) const;                  // null: it is SQLite's own
   [[nodiscard]] const ForeignKey* same_as(const ForeignKey& earlier) const;  // of another version; null: none is
 
   static std::uint64_t id_of(std::string_view name);

@@ -109,10 +109,10 @@ pb::Statement statement_of(const rq_text_change& change) {
   const std::string columns = "(" + names + "rowid)", values = "(" + variables + "?)";
   if (change.deletes == 0 && (!inserts || has_command(change))) assign("", 1);
   if (!inserts) assign("", 0);
-  statement.set_sql(inserts               ? "INSERT OR " + conflict + "INTO " + table + columns + " VALUES" + values
-                    : change.deletes != 0 ? "DELETE FROM " + table + " WHERE rowid=?"
-                                          : "UPDATE OR " + conflict + table + " SET " + columns + "=" + values +
-                                                " WHERE rowid=?");
+  statement.set_sql(inserts ? "INSERT OR " + conflict + "INTO " + table + columns + " VALUES" + values
+                    : change.deletes != 0
+                        ? "DELETE FROM " + table + " WHERE rowid=?"
+                        : "UPDATE OR " + conflict + table + " SET " + columns + "=" + values + " WHERE rowid=?");
   return statement;
 }
 

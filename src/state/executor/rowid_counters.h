@@ -38,7 +38,8 @@ class RowidCounters {
   // `kept`: the tables that open transactions use.
   void reset(const std::unordered_set<std::uint64_t>& kept = {}) {
     const std::lock_guard lock(mutex_);
-    if (clock_.now() >= skips_until_) std::erase_if(counters_, [&](const auto& one) { return !kept.contains(one.first); });
+    if (clock_.now() >= skips_until_)
+      std::erase_if(counters_, [&](const auto& one) { return !kept.contains(one.first); });
     for (auto& [table, counter] : counters_)
       if (!kept.contains(table)) counter.last = INT64_MIN;  // each table gets only one gap
   }

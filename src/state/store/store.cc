@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "base/assert.h"
+#include "base/letters.h"
 #include "base/log.h"
 #include "executor/retry_lock.h"
 #include "executor/settings.h"
@@ -470,7 +471,8 @@ void Store::propose_load(const pb::LoadImage& image, std::uint64_t if_version,
   if (const Result<> fits = check_quota(image.size()); !fits) return done(fail(without_effect(fits.error())));
   pb::Proposal proposal;
   *proposal.mutable_load_image() = image;
-  const auto loaded = [this, done = std::move(done), use = note_exclusive_lock(transaction::ExclusiveUses::Reason::Load, {}, {})](const Result<Index>& index) {
+  auto use = note_exclusive_lock(transaction::ExclusiveUses::Reason::Load, {}, {});
+  const auto loaded = [this, done = std::move(done), use = std::move(use)](const Result<Index>& index) {
     if (index)
       rebuild_indexes(*index, done);
     else
@@ -790,12 +792,19 @@ bool Store::claim_relayed(SqlJob& job) {
   return false;
 }
 
+static bool names_sequences(const pb::Request& request) {
+  return std::ranges::any_of(request.statements(), [](const pb::Statement& statement) {
+    return !std::ranges::search(statement.sql(), std::string_view("sqlite_sequence"), {}, lower_letter).empty();
+  });
+}
+
 void Store::propose(const std::shared_ptr<SqlJob>& job) {
   if (job->request.read_only()) return hand_over(job, {});
   if ((job->facts_ & sql::kMoreThanRows) != 0 || job->request.load()) {
     const bool has_scope = !job->request.load() && has_row_locks() && gate_log_->has_table_locks();
     return has_scope ? find_tables(job) : wait_at_gate(job, sql::TableUse::everything(), {});
   }
+  if (names_sequences(job->request) && has_row_locks()) return find_tables(job);  // which resets the leader's counters
   std::optional<transaction::Gate::Pass> pass = gate_.enter();
   if (!pass) return find_tables(job);
   job->pass_ = *std::move(pass);

@@ -78,8 +78,8 @@ bool Store::has_row_locks() const { return executor::row_locks(settings()); }
 // It gives up before the gate could roll back a transaction with row locks. The keeper tries again a minute later.
 void Store::propose_maintenance(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter) {
   if (!has_row_locks()) return propose_anything(proposal, std::move(waiter));
-  const bool only_analyzes = proposal.request().maintenance() == static_cast<std::uint32_t>(executor::Maintenance::Optimize);
-  if (only_analyzes && executor::has_table_locks(settings()))
+  const auto kind = static_cast<executor::Maintenance>(proposal.request().maintenance());
+  if (kind == executor::Maintenance::Optimize && executor::has_table_locks(settings()))
     return propose_anything(proposal, std::move(waiter), nullptr, sql::TableLocks());
   const auto brief = std::min<std::chrono::nanoseconds>(options_.transactions.turn / 4, std::chrono::seconds(1));
   const transaction::Transactions::Stats open = transactions_->stats();
@@ -114,11 +114,12 @@ transaction::Gate::Detours Store::detours_of(const std::shared_ptr<SqlJob>& job,
   if (uses.written.is_all()) {
     may_share = may_share && transaction::TrialWrite::is_possible(job->request, uses);
     const bool has_scope = uses.scope && !uses.scope->used.is_all() && executor::has_table_locks(settings());
+    const auto reason = transaction::ExclusiveUses::reason_of(job->request);
     if (!may_share && !has_scope && !job->exclusive_use_)
-      job->exclusive_use_ = note_exclusive_lock(transaction::ExclusiveUses::reason_of(job->request), job->user, job->request);
+      job->exclusive_use_ = note_exclusive_lock(reason, job->user, job->request);
   }
   transaction::Gate::Detours detours;
-  if (may_share) detours.share = [=, this](const sql::TableUse& tables) { write_with_row_locks(job, tables, compiled); };
+  if (may_share) detours.share = [=, this](const sql::TableUse& same) { write_with_row_locks(job, same, compiled); };
   if (uses.scope || !uses.written.is_all()) detours.recompile = [this, job] { find_tables(job); };
   return detours;
 }

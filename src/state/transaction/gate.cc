@@ -112,7 +112,8 @@ void Gate::end_all(const Error& why) {
     if (state.holder != 0) holders.push_back(state.party(state.holder));
     for (const std::uint64_t id : state.parked) holders.push_back(state.party(id));
     for (State::Party* const party : holders)
-      if (party->at == State::Party::At::Has || party->at == State::Party::At::Parked) state.lose(*this, *party, why, calls);
+      if (party->at == State::Party::At::Has || party->at == State::Party::At::Parked)
+        state.lose(*this, *party, why, calls);
     if (std::exchange(state.reserved_until, std::nullopt)) state.pass_on(*this, calls);
   });
 }
@@ -228,7 +229,8 @@ void Gate::Turn::queue_up(Place place, Wait wait, std::function<void(const Resul
   const bool has_table_locks = gate_.log_.has_table_locks();
   gate_.with_state([&](State& state, State::Calls& calls) {
     State::Party& party = state.parties.at(id_);
-    if (party.at == State::Party::At::Over) return calls.push_back([told = std::move(told)] { told(fail(Errc::Canceled)); });
+    if (party.at == State::Party::At::Over)
+      return calls.push_back([told = std::move(told)] { told(fail(Errc::Canceled)); });
     RQ_ASSERT(party.at == State::Party::At::Idle);
     party.at = State::Party::At::Waits;
     party.taken = std::move(told);
@@ -278,7 +280,8 @@ Gate::Turn::Standing Gate::Turn::set_activity(Activity activity) {
       return;
     }
     if (state.holder != id_) {
-      standing = std::exchange(party.at, State::Party::At::Over) == State::Party::At::Yielded ? Standing::Yielded : Standing::Lost;
+      using At = State::Party::At;
+      standing = std::exchange(party.at, At::Over) == At::Yielded ? Standing::Yielded : Standing::Lost;
       return;
     }
     party.activity = activity;

@@ -151,7 +151,8 @@ void Gate::State::end_idle_sharers(Gate& gate, Calls& calls) {
                             party->idle + (now - *party->idle_since) >= limits.turn;
     if (party->at != Party::At::Has || !(is_overdue || held_back.size() > limits.held_back_max)) continue;
     ++stats.turns_lost;
-    lose(gate, *party, party->has_table_locks ? displaced(limits.held_back_max) : held_too_long(limits, held_back.size()), calls);
+    lose(gate, *party,
+         party->has_table_locks ? displaced(limits.held_back_max) : held_too_long(limits, held_back.size()), calls);
   }
 }
 
@@ -197,7 +198,8 @@ void Gate::State::end_overdue(Gate& gate, Calls& calls) {
     calls.push_back([taken = std::move(party.taken), limit = go_duration_text(party.wait.limit)] {
       taken(fail({.code = Errc::Busy,
                   .detail = "timed out waiting for the write lock, which other transactions hold; retry later "
-                            "(the limit is " + limit + "; PRAGMA busy_timeout raises it)",
+                            "(the limit is " +
+                            limit + "; PRAGMA busy_timeout raises it)",
                   .cause = Cause::Locked}));
     });
   }

@@ -131,7 +131,7 @@ struct Gate::State {
   std::uint64_t holder = 0;  // 0: nobody has the turn
   std::vector<Party*> sharers;
   std::vector<std::uint64_t> parked;  // former holders, in order; each gets the turn back when no slow sharer keeps it
-  SteadyTime held_since;  // by idle_time()
+  SteadyTime held_since;              // by idle_time()
   std::chrono::nanoseconds paused_for{0};
   std::optional<SteadyTime> paused_at;
   std::set<std::pair<SteadyTime, std::uint64_t>> expiries;  // Party::until of those in the queue
@@ -143,11 +143,11 @@ struct Gate::State {
   Priority priority_of_writes;  // of all that drain the sharers, with table locks
 
   std::uint64_t newest_pass = 0;
-  std::unordered_map<std::uint64_t, UnderWay> under_way;       // what named writes change
-  std::size_t all_under_way = 0;                               // of these, such as change everything
-  std::uint64_t left = 0;                                      // named writes that are through
-  std::unordered_map<std::string, std::uint64_t> written;      // table -> `left` when its last write was through
-  std::uint64_t all_written = 0;                               // the same of such as change everything
+  std::unordered_map<std::uint64_t, UnderWay> under_way;   // what named writes change
+  std::size_t all_under_way = 0;                           // of these, such as change everything
+  std::uint64_t left = 0;                                  // named writes that are through
+  std::unordered_map<std::string, std::uint64_t> written;  // table -> `left` when its last write was through
+  std::uint64_t all_written = 0;                           // the same of such as change everything
 
   // Writes whose waiters were told an error, and that may be in the log: it is being asked how far that reaches.
   std::vector<std::uint64_t> in_doubt;

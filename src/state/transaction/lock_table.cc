@@ -119,7 +119,8 @@ void LockTable::wait(Owner owner, Locks locks, Wait wait) {
   party->wanted = missing(*party, locks);
   party->wait = std::move(wait);
   party->priority = {};
-  party->is_passed = party->wait.is_wide && std::ranges::any_of(holders_against(*party, party->wanted), &Party::is_slow);
+  party->is_passed = party->wait.is_wide &&
+                     std::ranges::any_of(holders_against(*party, party->wanted), &Party::is_slow);
   party->rank = std::min(party->rank, ++last_number_);
   queue_.emplace(party->rank, party);
   break_deadlocks(*party);

@@ -275,8 +275,7 @@ void inject_fault(Leader& leader, std::deque<Client>& clients) {
   if (kind == 1) std::ranges::for_each(clients, &Client::time_out_wait);
   if (kind == 1) leader.withdraw_trials();
   if (kind == 2) leader.lose_responses();
-  for (int i = 0; kind == 3 && i < 8; ++i)
-    leader.post_within(100, [&] { leader.pass_time(Gate::Limits().turn); });
+  for (int i = 0; kind == 3 && i < 8; ++i) leader.post_within(100, [&] { leader.pass_time(Gate::Limits().turn); });
   if (kind != 4 || !leader.leads) return;
   leader.depose();
   leader.post_within(100, [&] {

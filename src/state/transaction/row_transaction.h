@@ -25,7 +25,7 @@ class RowTransaction {
  public:
   using View = executor::PrivateView;
   using Choices = std::optional<std::vector<executor::RowChoice>>;
-  struct Limits {  // of executor::RowLog::bytes()
+  struct Limits {                      // of executor::RowLog::bytes()
     std::size_t preferred = 8U << 20;  // beyond this, it takes the exclusive lock, unless that would be a deadlock
     std::size_t restored = 64U << 20;  // summed over all its views; the same, or with table locks it takes those
     std::size_t most = 256U << 20;     // beyond this, it does in any case
@@ -62,7 +62,7 @@ class RowTransaction {
     std::size_t texts = 0, bytes = 0;
   };
   [[nodiscard]] const Total& in_earlier_views() const { return in_earlier_views_; }  // the statements that have counted
-  [[nodiscard]] std::optional<ExclusiveUses::Reason> wants_exclusive_lock() const;  // in LockingRows
+  [[nodiscard]] std::optional<ExclusiveUses::Reason> wants_exclusive_lock() const;   // in LockingRows
   [[nodiscard]] LockTable::Owner owner() const { return owner_; }
 
  private:

@@ -199,7 +199,8 @@ struct Leader final : Gate::Log, Committer::Host {
   }
   void hand_over(const pb::Request& request, Gate::Pass pass) {
     ++counts["plain write"];
-    counts["schema change beside row locks"] += (sql::examine(request) & sql::kSchema) != 0 && locks.table().stats().locks > 1;
+    counts["schema change beside row locks"] += (sql::examine(request) & sql::kSchema) != 0 &&
+                                                locks.table().stats().locks > 1;
     post([=, this, waiter = std::make_shared<Commit>(*this, std::move(pass))] { propose({term, request, waiter}); });
   }
   void start_trial(const pb::Request& request, const sql::TableUse& use, const std::function<void()>& give_up) {

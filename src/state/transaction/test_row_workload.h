@@ -23,7 +23,8 @@ inline const std::vector<std::string> kSchema = {
 inline const std::vector<std::string> kTriggers = {
     "CREATE TABLE booking(day); CREATE TABLE move(item); CREATE TABLE stock(item INTEGER PRIMARY KEY, moves)",
     "CREATE TABLE note(id INTEGER PRIMARY KEY, body); CREATE VIRTUAL TABLE search USING fts5(body)",
-    "CREATE TRIGGER one BEFORE INSERT ON booking BEGIN SELECT raise(ABORT, 'taken') FROM booking WHERE day = new.day; END",
+    R"(CREATE TRIGGER one BEFORE INSERT ON booking BEGIN
+         SELECT raise(ABORT, 'taken') FROM booking WHERE day = new.day; END)",
     "CREATE TRIGGER moved AFTER INSERT ON move BEGIN UPDATE stock SET moves = moves + 1 WHERE item = new.item; END",
     R"(CREATE TRIGGER stocked AFTER INSERT ON stock BEGIN
          UPDATE stock SET moves = (SELECT count(*) FROM move WHERE item = new.item) WHERE item = new.item; END)",
@@ -211,14 +212,15 @@ class Workload {
     } else if (subject > Subject::Jobs && dice_.one_in(3)) {
       const auto& inserts = subject == Subject::UniqueKeys ? kUniqueInserts : kForeignKeyInserts;
       for (int count = 2 + dice_.below(3); count > 0; --count)
-        add_with_keys(program,
-                      {Role::Optional, subject == Subject::Triggers ? dice_.pick(kTriggerWrites) : dice_.pick(inserts)});
+        add_with_keys(
+            program, {Role::Optional, subject == Subject::Triggers ? dice_.pick(kTriggerWrites) : dice_.pick(inserts)});
     } else if (subject > Subject::Jobs) {
       add_write(program, subject);
     } else if (subject == Subject::Jobs) {
       const char* const claim =
-          dice_.one_in(3) ? "WITH next(id) AS (SELECT oid FROM job WHERE NOT runs ORDER BY -oid LIMIT 1) SELECT * FROM next"
-                          : "SELECT oid FROM job WHERE NOT runs LIMIT 1";
+          dice_.one_in(3)
+              ? "WITH next(id) AS (SELECT oid FROM job WHERE NOT runs ORDER BY -oid LIMIT 1) SELECT * FROM next"
+              : "SELECT oid FROM job WHERE NOT runs LIMIT 1";
       program.push_back({Role::Reads, claim, {}, lock({}, Locking::SKIP_LOCKED)});
       program.push_back({Role::UsesValue, "UPDATE job SET runs = runs + 1 WHERE rowid = ?", {0}});
     } else if (dice_.one_in(3)) {

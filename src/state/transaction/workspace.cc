@@ -116,7 +116,8 @@ Workspace::Room Workspace::reserve_for(const pb::Statement& statement, const Mac
   const bool fits = bytes <= kUnreservedBytes || (bytes <= kUnitBytesMax && statement_memory_.try_resize(cost));
   const bool spares_exclusive_lock = executor::has_table_locks(view_->settings());
   const std::size_t texts_max = spares_exclusive_lock ? 2 * kTranscriptTextsMax : kTranscriptTextsMax;
-  const bool is_long = machine.writes() != 0 && view_->texts() >= std::max(texts_max, ground_.options.limits.statements);
+  const bool is_long = machine.writes() != 0 &&
+                       view_->texts() >= std::max(texts_max, ground_.options.limits.statements);
   if (view_->has_transcript() && view_->texts() != 0 && (!fits || is_long || plain > kTranscriptBytesMax) &&
       executor::apply_rules(view_->settings()) >= executor::kUnitParts)
     return Room::OnlyWithoutTranscript;
