@@ -1,6 +1,7 @@
 """A cluster as docs/operate/setup.md creates it, with the database and the settings of `.app add`."""
 
 import ast
+import copy
 import json
 import os
 import re
@@ -44,6 +45,7 @@ class ApplicationCluster(Cluster):
             node = Node(binary, f"{folder}/n{number}", "-config", configuration, *flags, security=self.login)
             node.http, node.raft = port, port + 1
             self.nodes.append(node)
+        self._as_admin = copy.copy(self.nodes[0])
 
     def start(self) -> None:
         for node in self.nodes:
@@ -65,6 +67,10 @@ class ApplicationCluster(Cluster):
 
     def set_row_locks(self, on: bool) -> None:
         self.leader.sql(f"PRAGMA row_locks={on:d}")
+
+    def activity(self) -> dict[str, Any]:
+        """The statements and transactions of the application, on all nodes."""
+        return dict(json.loads(self._as_admin.ask("GET", f"/d/{NAME}/activity")[1]))
 
     def printed_settings(self, stack: str) -> str:
         """The first call creates the application. The path of the CA is made absolute."""
