@@ -36,6 +36,7 @@ VIOLATIONS = {  # queries that find nothing in any committed state
     "applied twice": "SELECT call FROM receipt GROUP BY call HAVING count(*) > 1",
 }
 Effect = tuple[int, int]  # the columns k and n of a receipt
+Work = Callable[[rqlitepp.Connection, random.Random], Effect]
 
 
 def increment(db: rqlitepp.Connection, rng: random.Random) -> Effect:
@@ -68,7 +69,9 @@ def add_children(db: rqlitepp.Connection, _: random.Random) -> Effect:
 
 
 class RowLocks(Workload):
-    threads, pause = 6, 0.002
+    threads, pause, edition = 6, 0.002, 1
+    works: tuple[Work, ...] = (increment, increment, claim, change_parent, add_children)
+    invariants = VIOLATIONS
 
     def __init__(self, members: Callable[[], list[Node]]) -> None:
         super().__init__()
@@ -104,10 +107,10 @@ class RowLocks(Workload):
                 raise Failed(str(error)) from error
         return True
 
-    def transaction(self, db: rqlitepp.Connection, rng: random.Random) -> None:
-        call, work = self.number(), rng.choice((increment, increment, claim, change_parent, add_children))
+    def transaction(self, db: rqlitepp.Connection, rng: random.Random, begin: str = "BEGIN") -> None:
+        call, work = self.number(), rng.choice(self.works)
         try:
-            db.execute("BEGIN")
+            db.execute(begin)
             rowid = db.execute("INSERT INTO receipt(call, kind) VALUES(?, ?)", [call, work.__name__]).lastrowid
             effect = work(db, rng)
             db.execute("UPDATE receipt SET k = ?, n = ? WHERE id = ?", [*effect, rowid])
@@ -134,7 +137,7 @@ class RowLocks(Workload):
         with contextlib.suppress(AssertionError, *FAILURES):
             if node.json("GET", client.route + "/status?key=store.transactions.refused", timeout=1):
                 self.problems.append(f"the log has refused a COMMIT of {node.id}")
-        self.problems += violations(client.rows(node, *VIOLATIONS.values(), level="weak"))
+        self.problems += self.violations(client.rows(node, *self.invariants.values(), level="weak"))
 
     def overlaps(self) -> int:
         """Increments that have an earlier ID than the previous increment. A single write lock permits none."""
@@ -142,6 +145,10 @@ class RowLocks(Workload):
             (k, n, rowid) for rowid, _, kind, k, n in self.acknowledged.copy().values() if kind == "increment"
         )
         return sum(a[0] == b[0] and a[2] > b[2] for a, b in itertools.pairwise(rows))
+
+    def is_under_way(self) -> bool:
+        """Whether the faults may begin."""
+        return self.overlaps() > 0
 
     def check(self, ask: Callable[[str], list[Any]]) -> list[str]:
         print(f"  row locks: {len(self.acknowledged)} receipts, {self.overlaps()} proven overlaps")
@@ -151,8 +158,7 @@ class RowLocks(Workload):
             for call in self.acknowledged.keys() | (stored.keys() - self.unknown)
             if stored.get(call) != self.acknowledged.get(call)
         ]
-        return sorted(set(self.problems))[:5] + wrong[:5] + violations(map(ask, VIOLATIONS.values()))
+        return sorted(set(self.problems))[:5] + wrong[:5] + self.violations(map(ask, self.invariants.values()))
 
-
-def violations(results: Iterable[list[Any]]) -> list[str]:
-    return [f"{name}: {rows[:5]}" for name, rows in zip(VIOLATIONS, results, strict=True) if rows]
+    def violations(self, results: Iterable[list[Any]]) -> list[str]:
+        return [f"{name}: {rows[:5]}" for name, rows in zip(self.invariants, results, strict=True) if rows]

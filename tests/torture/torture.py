@@ -4,7 +4,7 @@ linearizable, all databases are equal.
 
 usage: torture.py [--minutes N | --rounds N] [--seconds S] [--nodes 3|5] [--seed S] [--network auto|namespaces|proxies]
 [--faults a,b]
-                  [--databases some|all|none] [--row-locks some|all|none] [--keep] [--verbose]
+                  [--databases some|all|none] [--row-locks some|all|none] [--edition 1|2] [--keep] [--verbose]
 A round is a new cluster with a mix of faults and settings drawn from its seed, `--seconds` of faults, healing, checks.
 The seed decides what is done, not what the operating system makes of it: a second run is much alike, not the same.
 """
@@ -32,6 +32,7 @@ import history  # noqa: E402
 import nemesis  # noqa: E402
 import network  # noqa: E402
 import row_locks  # noqa: E402
+import row_locks_triggers  # noqa: E402
 import workloads  # noqa: E402
 from databases_harness import Scoped  # noqa: E402
 from harness import wait_for  # noqa: E402
@@ -428,7 +429,9 @@ def draw_row_locks(seed, options, members):
         return None
     other_modes = workloads.Transactions()
     other_modes.threads, other_modes.pause = 1, 0.2  # most of them exclude all transactions with row locks
-    return [row_locks.RowLocks(members), other_modes, workloads.Bank(), workloads.Probe()]
+    edition = options.edition or random.Random(seed + " edition").choice((1, 2))
+    workload = row_locks.RowLocks if edition == 1 else row_locks_triggers.RowLocksWithTriggers
+    return [workload(members), other_modes, workloads.Bank(), workloads.Probe()]
 
 
 def round_(seed, options, net, figures):
@@ -444,6 +447,7 @@ def round_(seed, options, net, figures):
     archive = history.Archive(chance, database) if options.history or chance.random() < 0.5 else None
     if archive:
         args += ["-history", archive.config]
+    locks = ", row locks in edition %d" % locking[0].edition if locking else ""
     print(
         "seed %s: %d nodes, %s, faults %s%s%s"
         % (
@@ -451,7 +455,7 @@ def round_(seed, options, net, figures):
             options.nodes,
             " ".join(args) or "default settings",
             " ".join(sorted(kinds)),
-            ", loads" if isinstance(jobs[0], workloads.Loads) else ", row locks" if locking else "",
+            ", loads" if isinstance(jobs[0], workloads.Loads) else locks,
             ", named databases" if database else "",
         ),
         flush=True,
@@ -473,11 +477,13 @@ def round_(seed, options, net, figures):
             breaker, others = databases.Nemesis(named, cluster, rng, kinds, note), named.busy()
         else:
             breaker, others = nemesis.Nemesis(cluster, rng, kinds, note), contextlib.nullcontext()
+        if locking and locking[0].edition == 2:
+            (Scoped(first, database) if named else first).execute("PRAGMA edition=2")
         watch.start()
         with others, workloads.Clients(jobs, cluster.members, seed, 5, breaker.route()) as clients:
             wait_for(lambda: len(clients.successes) > 20, "the load to flow", 60)
             if locking:
-                wait_for(lambda: locking[0].overlaps() or clients.broken, "transactions to overlap", 60)
+                wait_for(lambda: locking[0].is_under_way() or clients.broken, "transactions to overlap", 60)
             begin = time.monotonic()
             breaker.run(options.seconds)
             end = time.monotonic()
@@ -557,6 +563,7 @@ def main():
         "--databases", default="some", choices=("some", "all", "none"), help="which rounds use named databases"
     )
     parser.add_argument("--row-locks", default="some", choices=("some", "all", "none"), help="which rounds use them")
+    parser.add_argument("--edition", type=int, choices=(1, 2), help="of the rounds with row locks; 2 adds triggers")
     parser.add_argument(
         "--short", action="store_true", help="one round of a fixed seed and one of RQ_COMMIT_SEED, 8 s each"
     )
