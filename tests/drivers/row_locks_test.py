@@ -205,7 +205,7 @@ def test_the_wal_restarts_while_transactions_are_open():
 
 
 def test_automatic_maintenance_does_not_roll_back_a_job():
-    flags = ["-tx-turn-timeout=100ms", "-log-level=debug", "-auto-optimize-int=1s"]
+    flags = ["-tx-turn-timeout=100ms", "-log-level=debug", "-auto-optimize-int=3s"]
     for edition, event in ((1, "postponed automatic"), (2, "database optimized")):
         with Database(1, flags, edition) as db, db.case(SCHEMA):
             db.play(f"a: {ONE}")

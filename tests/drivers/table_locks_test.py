@@ -124,6 +124,15 @@ def test_a_follower_that_has_not_used_a_full_text_table_applies_a_trigger_on_it(
         db.play(f"x: ALTER TABLE job ADD w | a: {ONE} | x: {TWO} | a: COMMIT | x: SELECT rowid FROM f('1') -> 1 2")
 
 
+def test_a_single_write_waits_for_what_the_recursive_triggers_of_the_database_reach():
+    with (
+        Database(1, edition=2) as db,
+        db.case(SCHEMA + "; CREATE TRIGGER g AFTER DELETE ON t BEGIN DELETE FROM job; END"),
+    ):
+        db.node.execute("PRAGMA recursive_triggers=ON")
+        db.play(f"{BEGIN} | s: {JOB} | x: REPLACE INTO t VALUES(1, 1) -> waits | s: COMMIT | x: resumes")
+
+
 def test_deleting_the_sequence_resets_the_ids():
     new = "a: INSERT INTO u DEFAULT VALUES RETURNING id -> 1 | a: COMMIT"
     with Database(1, edition=2) as db, db.case("CREATE TABLE u(id INTEGER PRIMARY KEY AUTOINCREMENT)"):
@@ -143,7 +152,9 @@ def test_a_locking_clause_in_a_subquery_locks_its_rows():
         f"SELECT ({first}), (SELECT v FROM t WHERE id = 2 FOR SHARE)": ("2", "1"),
         "SELECT * FROM t WHERE id IN (SELECT id FROM job FOR UPDATE)": ("none", "1 2"),
         "SELECT * FROM t WHERE id = 2 AND EXISTS (SELECT 1 FROM job WHERE id = t.id FOR UPDATE)": ("1", "1 2"),
-        "SELECT * FROM jobs WHERE id = 2 FOR UPDATE": ("1", "1 2"),
+        "SELECT * FROM jobs ORDER BY -id LIMIT 1 FOR UPDATE SKIP LOCKED": ("1", "1 2"),
+        "SELECT * FROM (SELECT * FROM jobs, t USING(id)) j, t WHERE j.id > t.id FOR UPDATE OF j": ("1", "1"),
+        "SELECT * FROM (SELECT * FROM jobs ORDER BY -id LIMIT 1) j, t USING(id) FOR UPDATE OF j": ("1", "1 2"),
         "SELECT * FROM jobs JOIN t USING(id) WHERE id = 2 FOR UPDATE OF t": ("1 2", "1"),
         "SELECT * FROM job, json_each('[2]') j WHERE job.id = j.value FOR UPDATE": ("1", "1 2"),
     }

@@ -14,6 +14,7 @@ struct ConnectionSettings {
   std::string pragmas;               // to be run on a new connection
   bool case_sensitive_like = false;  // not among them: the PRAGMA would make LIKE unfit for indexes
   bool foreign_keys = false;         // is among them, and shown by /status
+  bool recursive_triggers = false;   // is among them
   std::int64_t max_page_count = 0xfffffffe;
   std::uint64_t quota = 0;       // in bytes; 0: none
   std::uint32_t extensions = 0;  // the ID of the set that connections load (sql/extensions.h)

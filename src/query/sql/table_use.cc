@@ -86,6 +86,7 @@ class Listener final : public Authorizer {
     return SQLITE_OK;
   }
   const TableUse& heard() const { return heard_; }
+  void forget() { heard_ = {}; }
 
  private:
   Connection& connection_;
@@ -102,6 +103,13 @@ class Names {
     TableSet out;
     for (const std::string& name : heard.names()) resolve(name, out);
     return out;
+  }
+
+  bool may_have_virtual_table(const TableSet& heard) const {
+    int unused = 0;
+    return heard.is_all() || std::ranges::any_of(heard.names(), [&](const std::string& name) {
+             return name == "sqlite_master" || rq_virtual_table(db_, name.c_str(), &unused) != nullptr;
+           });
   }
 
   // Without the further tables of those that look at all.
@@ -171,7 +179,12 @@ TableUse find(Connection& connection, std::string_view sql, TableUses::Place pla
   TableSet named;
   while (!sql.empty()) {
     Listener listener(connection);
-    const Result<Statement> statement = connection.prepare(sql, Connection::Reuse::Fresh);
+    Result<Statement> statement = connection.prepare(sql, Connection::Reuse::Fresh);
+    // The first use of a virtual table on a connection also compiles the statements of its module.
+    if (statement && names.may_have_virtual_table(listener.heard().used)) {
+      listener.forget();
+      statement = connection.prepare(sql, Connection::Reuse::Fresh);
+    }
     if (!statement) return TableUse::everything();
     if ((statement->marks() & kMarkRunsSql) != 0 && (place == TableUses::Place::Log || !statement->read_only()))
       return TableUse::everything();
@@ -179,7 +192,6 @@ TableUse find(Connection& connection, std::string_view sql, TableUses::Place pla
       use.used.add(names.resolve(tables));
       if (!listener.heard().used.is_all()) named.add(tables);
     }
-    // The first use of a virtual table on a connection also compiles the writes of its module.
     const TableSet written = statement->empty() || statement->read_only() ? TableSet() : listener.heard().written;
     use.written.add(names.resolve(written));
     if (use.written.empty()) {  // a view whose trigger changes no table

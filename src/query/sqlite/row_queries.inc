@@ -1,8 +1,7 @@
 /* How a query with a locking clause reports and skips its rows (patches/row_locks.patch).
 **
-** Select.locking_clause is the number of its clause, from 1. A subquery or view in its FROM clause inherits that.
-*SQLite
-** does not merge such a query into another. */
+** Select.locking_clause is the number of its clause, from 1. SQLite does not flatten such a query into another. A
+** subquery or view in its FROM clause is flattened into it first, or else inherits the clause. */
 
 enum { kInherited = 128 };
 static const char kFilterFunction[] = "rq_is_row_available";
@@ -105,18 +104,32 @@ static int inherit_clause(const SrcItem* item, u8 mark) {
   return (inner->selFlags & SF_NestedFrom) == 0 && !(item->fg.isCte && item->u2.pCteUse->nUse > 1);
 }
 
+/* Under the conditions of sqlite3Select(). Returns whether the subquery's sources have replaced it. */
+static int flatten_source(Parse* parse, Select* select, int index) {
+  const SrcItem* const item = &select->pSrc->a[index];
+  if (!item->fg.isSubquery || (item->fg.isCte && item->u2.pCteUse->eM10d == M10d_Yes)) return 0;
+  const Select* const inner = item->u4.pSubq->pSelect;
+  return returns_source_rows(inner) && item->pSTab->nCol == inner->pEList->nExpr &&
+         flattenSubquery(parse, select, index, 0);
+}
+
 /* Appends the keys of its rows to the query's columns. Returns whether that is possible. */
 static int add_row_keys(Parse* parse, Select* select, u8 mark) {
   const rq_row_hooks* const hooks = parse->db->row_hooks;
   const int number = (mark & ~kInherited) - 1;
   const rq_locking_clause* const clause = &hooks->clauses[number];
   int named = 0;
+  int covered = (mark & kInherited) != 0 ? select->pSrc->nSrc : 0; /* so many sources need no name after OF */
   select->pEList = append_number(parse, select->pEList, number);
   for (int i = 0; i < select->pSrc->nSrc; ++i) {
+    if (clause->select_at == RQ_OUTERMOST && !is_table(&select->pSrc->a[i])) return 0;
+    if (i >= covered && !is_named(clause, &select->pSrc->a[i])) continue;
+    named += i >= covered;
+    covered = MAX(covered, i + 1) - select->pSrc->nSrc;
+    while (parse->nErr == 0 && flatten_source(parse, select, i)) continue;
+    if (parse->nErr != 0 || parse->db->mallocFailed) return 1;
+    covered += select->pSrc->nSrc;
     const SrcItem* const item = &select->pSrc->a[i];
-    if (clause->select_at == RQ_OUTERMOST && !is_table(item)) return 0;
-    if ((mark & kInherited) == 0 && !is_named(clause, item)) continue;
-    ++named;
     if (is_table(item)) {
       select->pEList = append_row_key(parse, select->pEList, select->pSrc, i);
       if (hooks->mode == RQ_ROWS_SKIP) add_row_filter(parse, select, number, i);

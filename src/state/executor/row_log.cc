@@ -48,14 +48,18 @@ void RowLog::follow(const RowSchema& next) {
   }
 }
 
-Result<> RowLog::apply(Writer& writer, const Change& change) {
+// `depth`: of a savepoint, after which FTS5 has written its segment as it will in the log (RequestRun). 0: none.
+Result<> RowLog::apply(Writer& writer, const Change& change, std::size_t depth) {
   const RowHooks hooks(writer.connection(), {.mode = RQ_ROWS_APPLY});
   sql::ParameterFeed feed(change.statement, sql::Missing::Error);
   RQ_TRY(sql::Statement statement, writer.prepare(change.statement.sql()));
   RQ_CHECK(feed.bind(statement));
+  const bool flushes = depth != 0 && rq_writes_virtual_tables(statement.handle()) != 0;
+  if (flushes) RQ_CHECK(writer.savepoint(depth));
   const int code = statement.step();
   if (code != SQLITE_DONE) return fail(writer.classify(code, writer.connection().error(code)));
-  return writer.changes() == 1 ? Result<>() : fail(Errc::Internal, "another write has changed a locked row");
+  if (writer.changes() != 1) return fail(Errc::Internal, "another write has changed a locked row");
+  return flushes ? writer.release(depth) : Result<>();
 }
 
 Result<> RowLog::restore(PrivateView& view, Purpose purpose, const PrivateView::Limits& limits) const {
@@ -65,7 +69,7 @@ Result<> RowLog::restore(PrivateView& view, Purpose purpose, const PrivateView::
   std::size_t next = 0;
   const auto apply_until = [&](std::size_t end) -> Result<> {
     for (; next < end; ++next) {
-      RQ_CHECK(apply(writer, changes_[next]));
+      RQ_CHECK(apply(writer, changes_[next], purpose == Purpose::Exclusive ? steps.names.size() + 1 : 0));
       if (purpose == Purpose::Exclusive) steps.add_row_change(writer, changes_[next].statement, changes_[next].step);
     }
     return {};

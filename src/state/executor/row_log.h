@@ -44,7 +44,7 @@ class RowLog {
     std::string name;
     std::size_t changes = 0, checks = 0, bytes = 0;
   };
-  static Result<> apply(Writer& writer, const Change& change);
+  static Result<> apply(Writer& writer, const Change& change, std::size_t depth);
 
   std::vector<pb::Request> settings_;
   std::vector<Change> changes_;

@@ -92,7 +92,8 @@ constexpr Switch kSwitches[] = {
     {"full_column_names", false},
     {"short_column_names", true},
 };
-constexpr std::size_t kCaseSensitiveLikeAt = 5;
+constexpr std::size_t kRecursiveTriggersAt = 1, kCaseSensitiveLikeAt = 5;
+static_assert(kSwitches[kRecursiveTriggersAt].name == "recursive_triggers");
 static_assert(kSwitches[kCaseSensitiveLikeAt].name == kCaseSensitiveLike);
 constexpr std::uint64_t kSecureDeleteBit = 32;  // two bits: 0, 1, 2 (fast)
 constexpr std::uint64_t kLoadCountBit = 34, kLoadCountMask = std::uint64_t{kLoadCounts - 1} << kLoadCountBit;
@@ -269,6 +270,7 @@ void take_setting(Registers& registers, std::string_view name, std::string_view 
 sql::ConnectionSettings connection_settings(const Registers& registers) {
   sql::ConnectionSettings settings{.case_sensitive_like = case_sensitive_like(registers),
                                    .foreign_keys = foreign_keys(registers),
+                                   .recursive_triggers = is_on(registers, kRecursiveTriggersAt),
                                    .quota = quota(registers),
                                    .extensions = registers.extensions,
                                    .row_locks = row_locks(registers),

@@ -82,6 +82,8 @@ std::unique_ptr<ReadConnections::Names> ReadConnections::open_names() const {
                                                              .extensions = *extensions});
   if (!opened) return nullptr;
   rq_trust_functions((*opened)->handle());
+  if (settings.recursive_triggers)  // REPLACE then fires the triggers of a deletion
+    rq_set_cascade_settings((*opened)->handle(), rq_cascade_settings((*opened)->handle()) | RQ_RECURSIVE_TRIGGERS);
   static OnlyLooks only_looks;
   (*opened)->set_authorizer(&only_looks);
   auto names = std::make_unique<Names>();
