@@ -33,9 +33,9 @@ JournalChecks::Found JournalChecks::record(const std::vector<journal::Piece>& pi
   };
   if (fresh && std::ranges::any_of(pieces, counts)) changes_.insert(index);
   if (!fresh || !copied_) return std::nullopt;
-  bool follows = index == copied_.next();
+  bool follows = index == copied_.next() && !pieces.back().schema_changed;  // only the last piece has the flag
   for (const journal::Piece& piece : pieces) {
-    follows &= !piece.schema_changed && piece.reset.empty();
+    follows &= piece.reset.empty();
     if (!follows) break;
     if (const std::string wrong = executor::test::replay(piece, copy_); !wrong.empty())
       return "the changes of entry " + std::to_string(index.value) + " don't fit to those before: " + wrong;
