@@ -102,6 +102,9 @@ constexpr Row kRows[] = {
     {Mutant::SkipReads, "skip-reads", "the reads of a concurrent transaction are not repeated"},
     {Mutant::SkipFailedStatements, "skip-failed", "its failed statements are not repeated", 3},
     {Mutant::IgnorePrevious, "ignore-previous", "a unit takes effect without its predecessor in the batch", 16},
+    {Mutant::HideLockingClause, "hide-locking-clause", "serial transactions do not wait for FOR UPDATE"},
+    {Mutant::MigrateWithoutLocks, "migrate-without-locks", "a schema change ignores the row locks in its tables", 13},
+    {Mutant::SkipIndexChanges, "skip-index-changes", "a commit with row locks omits its changes of an FTS5 table"},
 };
 
 // An engine with one bug around it; everything else passes through.
@@ -321,6 +324,7 @@ class LazyFile final : public WrappedFile {
 }  // namespace
 
 std::uint64_t first_seed(Mutant mutant) {
+  if (mutant >= Mutant::HideLockingClause) return kRowLockSeeds;
   if (mutant >= Mutant::SkipReads) return kTenthGeneration;
   if (mutant >= Mutant::StopWithoutReports) return kHoldSeeds;
   if (mutant >= Mutant::IgnoreGap) return kUpgradeSeeds;

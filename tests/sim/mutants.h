@@ -110,6 +110,10 @@ enum class Mutant : std::uint8_t {
   SkipReads,
   SkipFailedStatements,
   IgnorePrevious,
+  // row locks
+  HideLockingClause,
+  MigrateWithoutLocks,
+  SkipIndexChanges,
 };
 
 std::string_view name_of(Mutant mutant);

@@ -597,7 +597,10 @@ void Node::receive(std::vector<raft::Message>&& messages) {
 void Node::role(const raft::Status& status) {
   world_.trace(status.term.value << 8 ^ static_cast<std::uint64_t>(status.role) << 4 ^ slot_);
   if (shared_.settings.transactions && gated_ != nullptr)  // sooner or later
-    guard(world_.between(Instant{0}, seconds(1)), [gate = gate()] { gate->end_all({Errc::NotLeader, {}}); });
+    guard(world_.between(Instant{0}, seconds(1)), [this] {
+      gate()->end_all({Errc::NotLeader, {}});
+      row_locks().leadership_ended();
+    });
   if (status.role != raft::Role::Leader) return;
   own_term_start_ = status.last_index;
   world_.note(node_id_ + " leads term " + std::to_string(status.term.value));

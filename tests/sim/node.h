@@ -34,6 +34,7 @@
 #include "support/memory_disk.h"
 #include "transaction/committer.h"
 #include "transaction/gate.h"
+#include "transaction/row_locks.h"
 #include "wal/log.h"
 
 namespace rq::sim {
@@ -180,6 +181,7 @@ class Node final : public replica::Outputs {
   std::vector<std::string> column(const std::string& sql);  // the first one, of the state as it is here
   std::shared_ptr<transaction::Gate> gate() const;                // of this life
   transaction::Committer& committer();                            // likewise
+  transaction::RowLocks& row_locks();                             // it lives as long as gate()
   void connect(std::weak_ptr<Connected> one) {
     std::erase_if(connected_, [](const auto& other) { return other.expired(); });
     connected_.push_back(std::move(one));
@@ -360,7 +362,11 @@ class Node final : public replica::Outputs {
   void let_go();
   void begin_sender();
   void tick_gate();
+  void update_lock_priorities();
   void pass_gate(const std::shared_ptr<Call>& call);
+  void wait_at_gate(const std::shared_ptr<Call>& call, const sql::TableUse& uses,
+                    const transaction::Gate::Mark& compiled, bool may_share);
+  void start_trial(const std::shared_ptr<Call>& call, const sql::TableUse& uses, const std::function<void()>& give_up);
   void run(const std::shared_ptr<Call>& call);
   void forward(const std::shared_ptr<Call>& call);
   bool learns_outcomes() const;

@@ -1,5 +1,7 @@
 #include "sim/session.h"
 
+#include "executor/settings.h"
+#include "session/locking_clause.h"
 #include "sql/table_use.h"
 #include "transaction/waiting_rules.h"
 #include "transaction/workspace.h"
@@ -14,12 +16,17 @@ using transaction::Mode;
 constexpr Instant kStatementTakes{30};
 constexpr Instant kSilence = seconds(3);  // of a client: then its transaction is rolled back
 
-pb::Request request_of(const std::string& sql) {
+pb::Request request_of(std::string sql) {
   pb::Request request;
   request.set_kind(pb::Request::REQUEST);
-  request.add_statements()->set_sql(sql);
+  pb::Statement& statement = *request.add_statements();
+  if (session::locking_of(sql) != session::Locking::None) *statement.mutable_locking() = session::locking_details(sql);
+  session::erase_locking_clauses(sql);
+  statement.set_sql(sql);
   return request;
 }
+
+bool changes_index(const pb::Statement& change) { return change.sql().find("xt_search") != std::string::npos; }
 
 class ConcurrentCommit final : public transaction::Committer::Commit {
  public:
@@ -46,6 +53,14 @@ Session::Session(Shared& shared, Node& node, Mode mode, std::string key)
 
 Session::~Session() {
   if (turn_) turn_->end();
+}
+
+// With the small limits, it soon locks its tables or the database.
+void Session::use_row_locks() {
+  if (!executor::row_locks(node_.settings()) || node_.row_locks().has_obstacle(gate_->mark())) return;
+  using Limits = transaction::RowTransaction::Limits;
+  const Limits small{.preferred = 1500, .restored = 500, .most = 3000};
+  rows_.emplace(node_.row_locks(), machine_, shared_.world.one_in(8) ? small : Limits());
 }
 
 void Session::let_go() {
@@ -113,6 +128,7 @@ void Session::advance() {
   using transaction::State;
   while (!over_) {
     if (turn_ && !machine_.has_lock()) std::exchange(turn_, nullptr)->end();
+    if (!machine_.has_snapshot()) view_.reset(), reader_.reset();
     switch (machine_.state()) {
       case State::Idle:
         if (turn_ && machine_.may_yield()) turn_->set_activity(Gate::Turn::Activity::Yielding);
@@ -120,10 +136,17 @@ void Session::advance() {
       case State::Dispatching:
         if (!sql_) machine_.request_ended();
         if (sql_) machine_.statement(*sql_ == "COMMIT" ? Machine::Statement::Control : Machine::Statement::Other);
+        if (sql_ && machine_.locks_rows()) rows_->begin_statement(request_of(*sql_), std::nullopt);
         break;
       case State::Locking:
         return lock();
+      case State::LockingRows:
+        return rows_->wait(*turn_, [self = shared_from_this(), turn = turn_] { self->resume([] {}); });
       case State::Confirming:
+        if (!rows_ || !since_) return confirm();
+        machine_.confirmed();  // as in the product, later views rely on the first confirmation
+        break;
+      case State::ConfirmingEnd:
         return confirm();
       case State::AwaitingWrites:
         machine_.writes_awaited();
@@ -136,24 +159,26 @@ void Session::advance() {
         break;
       case State::OpeningView:
       case State::Refreshing:
+        if (rows_) return restore_view();
         if (const Result<> begun = renew_view(); !begun) return over(begun.error());
         machine_.view_opened();
         break;
       case State::Compiling: {
-        const sql::TableUse use = sql::TableUses(view_->connection()).of(*sql_);
-        machine_.compiled(use, {.lock = locks_});
+        const sql::TableUse use = shared_.settings.row_locks ? view_->uses_of(request_of(*sql_))
+                                                             : sql::TableUses(view_->connection()).of(*sql_);
+        machine_.locks_rows() ? rows_->compiled(use) : void(machine_.compiled(use, {.lock = locks_}));
         break;
       }
       case State::LockingTables:
         return lock_tables();
       case State::Moving: {
+        if (rows_) return restore_view();
         const Result<std::optional<Error>> conflict = move();
         conflict ? machine_.moved(*conflict) : machine_.abort(conflict.error());
         break;
       }
       case State::Executing:
-        execute();
-        break;
+        return execute();
       case State::Rejecting:  // its client rolls back
         return over(without_effect(Errc::Busy, machine_.rejection().text));
       case State::Committing:
@@ -163,10 +188,9 @@ void Session::advance() {
       case State::Ended:
         answer(command::Outcome{});
         return roll_back();
-      case State::LockingRows:
-      case State::ConfirmingEnd:
-        return shared_.world.violated("a transaction without row locks has entered one of their states");
       case State::Aborted:
+        if (machine_.error().detail.find("deadlock") != std::string::npos)
+          ++shared_.concurrent[ConcurrentCounts::Deadlock];
         return over(machine_.error());
     }
   }
@@ -192,6 +216,7 @@ void Session::lock() {
   turn_ = gate_->turn([weak = weak_from_this()](const Error& why) {
     if (const auto self = weak.lock()) self->soon([self, why] { self->over(why); });
   });
+  if (rows_) rows_->share(*turn_);
   turn_->take(
       [self = shared_from_this()](const Result<>& taken) {
         self->resume([self, taken] {
@@ -205,13 +230,17 @@ void Session::lock() {
 
 void Session::lock_tables() {
   const bool stays = shared_.is(Mutant::StayInOldView) || (shared_.is(Mutant::KeepViewAfterYield) && has_yielded_);
+  const bool locks = machine_.locks_rows() && rows_->has_locking_clause() && !shared_.is(Mutant::HideLockingClause);
   turn_->hold(node_.seen_by_gate(machine_.tables()), mark_,
               [self = shared_from_this(), stays](const Result<Gate::View>& held) {
                 self->resume([self, held, stays] {
                   Machine& machine = self->machine_;
+                  if (held && *held == Gate::View::MoveAfterGivingWay)
+                    ++self->shared_.concurrent[ConcurrentCounts::GaveWay];
                   held ? machine.tables_locked(stays ? Gate::View::Good : *held) : machine.abort(held.error());
                 });
-              });
+              },
+              locks);
 }
 
 Result<> Session::renew_view() {
@@ -234,17 +263,51 @@ Result<std::optional<Error>> Session::move() {
   return transaction::repeat_statements(machine_, *earlier, *view_, {});
 }
 
+void Session::restore_view() {
+  view_.reset();
+  if (!machine_.locks_rows()) ++shared_.concurrent[ConcurrentCounts::ExclusiveLock];
+  Result<> restored = renew_view();
+  if (restored) restored = rows_->restore(*view_, *mark_, term_, {});
+  const bool differs = !restored && (restored.error().code == Errc::Internal || restored.error().code == Errc::Sql);
+  if (differs && node_.judged(node_.applied()) && turn_->is_held())
+    return shared_.world.violated("row changes do not apply to a new view: " + restored.error().text());
+  if (!restored) return over(restored.error());
+  machine_.state() == transaction::State::Moving ? machine_.moved(std::nullopt) : machine_.view_opened();
+  advance();
+}
+
 void Session::execute() {
   using View = executor::PrivateView;
   View::Context context{.wall_ms = unix_ms(node_.clock().wall()), .concurrent = machine_.mode() == Mode::Concurrent};
   for (int i = 0; i < 16; ++i) context.seed += static_cast<char>(shared_.world.below(256));
-  Result<View::Ran> ran = view_->run(request_of(*std::exchange(sql_, std::nullopt)), context, {});
+  if (machine_.locks_rows()) rows_->begin_run(*view_);
+  Result<View::Ran> ran = view_->run(request_of(*sql_), context, {});
+  if (machine_.locks_rows()) rows_->stop_recording();
   if (!ran) return over(ran.error());
   // As the product does: it may have met pages that were lost meanwhile.
   if (node_.executor().stopped() || node_.quarantined()) return over({Errc::Busy, "nothing is served here"});
-  if (ran->went == View::Went::Lost) return over({Errc::Sql, ran->outcome.results});
-  outcome_ = std::move(ran->outcome);
-  machine_.executed(ran->went, view_->changed());
+  if (machine_.locks_rows())  // others commit between the run and its request for locks
+    return resume([this, ran = *std::move(ran)] { end_run(ran); }, shared_.world.around(milliseconds(1)));
+  end_run(*std::move(ran));
+  advance();
+}
+
+void Session::end_run(executor::PrivateView::Ran ran) {
+  if (machine_.locks_rows() && !rows_->end_run(*turn_, *view_, ran.went))
+    return void(++shared_.concurrent[ConcurrentCounts::RepeatedRun]);
+  if (ran.went == executor::PrivateView::Went::Lost) return over({Errc::Sql, ran.outcome.results});
+  sql_.reset();
+  outcome_ = std::move(ran.outcome);
+  machine_.executed(ran.went, view_->changed());
+}
+
+void Session::count_commit(const pb::Request& unit) {
+  ConcurrentCounts& counts = shared_.concurrent;
+  if (!rows_ && gate_->stats().sharers != 0)
+    ++counts[machine_.used().written.is_all() ? ConcurrentCounts::MigrationCommit : ConcurrentCounts::SerialCommit];
+  if (!machine_.locks_rows()) return;
+  ++counts[ConcurrentCounts::RowCommit];
+  if (std::ranges::any_of(unit.statements(), changes_index)) ++counts[ConcurrentCounts::IndexCommit];
 }
 
 void Session::propose() {
@@ -252,6 +315,12 @@ void Session::propose() {
   if (!pass) return over(pass.error());
   const auto call = std::make_shared<Call>();
   call->request = view_->unit(term_, key_);
+  count_commit(call->request);
+  for (int i = call->request.statements_size(); shared_.is(Mutant::SkipIndexChanges) && i-- > 0;) {
+    if (!changes_index(call->request.statements(i))) continue;
+    call->request.mutable_statements()->DeleteSubrange(i, 1);
+    call->request.mutable_unit()->mutable_steps()->DeleteSubrange(i, 1);
+  }
   call->gate = gate_;
   call->pass = *std::move(pass);
   call->done = [answer = std::exchange(answer_, nullptr)](const Result<command::Outcome>& result) { answer(result); };

@@ -13,6 +13,7 @@
 #include "sim/node.h"
 #include "transaction/gate.h"
 #include "transaction/machine.h"
+#include "transaction/row_transaction.h"
 
 namespace rq::sim {
 
@@ -23,6 +24,8 @@ class Session final : public Connected, public std::enable_shared_from_this<Sess
   Session(Shared& shared, Node& node, transaction::Mode mode, std::string key);
   ~Session();
 
+  // Before the first statement of Mode::ReadCommitted. It does nothing if the node's schema or settings forbid them.
+  void use_row_locks();
   // One after the other. An error: the transaction is over, and had no effect. `locks`: FOR UPDATE.
   void run(std::string sql, Answer answer, bool locks = false);
   // An error: whoever asks what became of the key is told.
@@ -43,7 +46,10 @@ class Session final : public Connected, public std::enable_shared_from_this<Sess
   void lock_tables();
   Result<> renew_view();
   Result<std::optional<Error>> move();
+  void restore_view();
   void execute();
+  void end_run(executor::PrivateView::Ran ran);
+  void count_commit(const pb::Request& unit);
   void propose();
   void validate();
   void watch_client();
@@ -55,6 +61,7 @@ class Session final : public Connected, public std::enable_shared_from_this<Sess
   const std::string key_;
   const std::shared_ptr<transaction::Gate> gate_;
   std::shared_ptr<transaction::Gate::Turn> turn_;
+  std::optional<transaction::RowTransaction> rows_;
   Term term_;
   Index since_;
   std::unique_ptr<sql::Reader> reader_;

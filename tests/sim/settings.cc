@@ -146,7 +146,10 @@ Settings Settings::draw(std::uint64_t seed) {
   s.delivery_interval = milliseconds(pick(rng, {100, 300, 1000}));
   s.sessions = seed >= kNinthGeneration;
   if (seed >= kTenthGeneration) draw_concurrent_transactions(s, rng);
-  if (seed >= kThinLinkSeeds) {
+  if (seed >= kRowLockSeeds) {
+    s.row_locks = true;
+    s.unchained_units = false;
+  } else if (seed >= kThinLinkSeeds) {
     s.link_time_per_kib = Instant(pick(rng, {80, 800, 8000}));  // 100 to 1 Mbit/s
     s.net_delay = milliseconds(pick(rng, {1, 5, 20}));
     s.disks_only = false;
@@ -217,6 +220,7 @@ std::string Settings::text() const {
   if (sessions) out += "; sessions";
   if (transactions) out += "; transactions with a turn of " + std::to_string(turn.count() / 1000) + " ms";
   if (concurrent) out += unchained_units ? ", also concurrent ones in batches of one" : ", also concurrent ones";
+  if (row_locks) out += "; row locks";
   return out;
 }
 

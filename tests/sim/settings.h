@@ -26,11 +26,12 @@ inline constexpr std::uint64_t kNamedSeeds = std::uint64_t{1} << 31, kNamedSeeds
 inline constexpr std::uint64_t kNinthGeneration = 20'812'000'000;  // and requests of sessions
 inline constexpr std::uint64_t kTenthGeneration = 20'812'500'000;  // and concurrent transactions
 inline constexpr std::uint64_t kThinLinkSeeds = std::uint64_t{1} << 40;
+inline constexpr std::uint64_t kRowLockSeeds = std::uint64_t{1} << 48;  // edition 2, without thin links
 // Where each range begins, and where the last one ends.
 inline constexpr std::uint64_t kSeedRanges[] = {
     1, kSecondGeneration, kThirdGeneration, kFourthGeneration, kFifthGeneration, kSixthGeneration, kSeventhGeneration,
     kEighthGeneration, kUpgradeSeeds, kHoldSeeds, kNamedSeeds, kNamedSeedsEnd, kNinthGeneration, kTenthGeneration,
-    kThinLinkSeeds, std::uint64_t{1} << 48};
+    kThinLinkSeeds, kRowLockSeeds, std::uint64_t{1} << 49};
 
 struct Settings {
   // the cluster
@@ -84,6 +85,7 @@ struct Settings {
   Instant committer_delay{0};              // before the committer's thread runs a batch
   unsigned refuse_unit_one_in = 0;         // the log refuses a single unit of a batch; 0: never
   bool unchained_units = false;            // the cluster is bootstrapped with apply rules that lack pb::Unit::previous
+  bool row_locks = false;                  // edition 2, with FTS5 and migrations
   // no other faults than outages and crashes: then it is timed how soon the cluster serves again
   bool disks_only = false;
   unsigned drop_permille = 0, duplicate_permille = 0, straggle_permille = 0;  // of messages

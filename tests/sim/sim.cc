@@ -29,12 +29,13 @@ using namespace rq::sim;
 struct Tally {
   unsigned passed = 0, failed = 0;
   std::uint64_t operations = 0, acknowledged = 0, transactions = 0, faults = 0;
-  unsigned concurrent_seeds = 0;
+  unsigned concurrent_seeds = 0, row_lock_seeds = 0;
   ConcurrentCounts concurrent;
 };
 
 constexpr int kFound = 3, kUnequal = 4;
 constexpr unsigned kSeedsForAllPaths = 20;  // so many must take every path of concurrent transactions
+constexpr unsigned kSeedsForRowLockPaths = 12;
 constexpr rlim_t kCpuSecondsMax = 40;  // a run takes about a quarter of a second
 
 // In a process of its own: a broken assertion ends that one only. 0: fine.
@@ -88,7 +89,8 @@ int run_apart(const RunOptions& options, std::string& what, Tally* tally = nullp
     for (std::uint64_t* sum : {&tally->operations, &tally->acknowledged, &tally->transactions, &tally->faults})
       add(*sum);
     for (std::size_t path = 0; path < ConcurrentCounts::kNames.size(); ++path) add(tally->concurrent[path]);
-    if (options.seed >= kTenthGeneration) ++tally->concurrent_seeds;
+    if (options.seed >= kTenthGeneration)
+      ++(options.seed >= kRowLockSeeds ? tally->row_lock_seeds : tally->concurrent_seeds);
   }
   return WEXITSTATUS(status);
 }
@@ -106,11 +108,14 @@ void judge(std::uint64_t seed, Tally& tally) {
 
 // False: the seeds have missed a path.
 bool report_concurrent(const Tally& tally) {
-  if (tally.concurrent_seeds == 0) return true;
+  if (tally.concurrent_seeds + tally.row_lock_seeds == 0) return true;
   bool complete = true;
-  std::printf("concurrent transactions in %u seeds:\n", tally.concurrent_seeds);
+  std::printf("concurrent transactions in %u seeds:\n", tally.concurrent_seeds + tally.row_lock_seeds);
   for (std::size_t path = 0; path < ConcurrentCounts::kNames.size(); ++path) {
-    const bool missed = tally.concurrent[path] == 0 && tally.concurrent_seeds >= kSeedsForAllPaths;
+    const bool needs_row_locks = path >= ConcurrentCounts::RowCommit;
+    if (needs_row_locks && tally.row_lock_seeds == 0) break;
+    const bool missed = tally.concurrent[path] == 0 && (needs_row_locks ? tally.row_lock_seeds >= kSeedsForRowLockPaths
+                                                                        : tally.concurrent_seeds >= kSeedsForAllPaths);
     std::printf("%8llu %s%s\n", static_cast<unsigned long long>(tally.concurrent[path]),
                 ConcurrentCounts::kNames[path].data(), missed ? ": NOT TESTED" : "");
     complete = complete && !missed;
@@ -210,7 +215,8 @@ constexpr std::string_view kUsage =
     "transactions that clients hold open, from 268435456 on changes that are delivered. Seeds from 536870912 to\n"
     "1073741823 add rolling upgrades of SQLite, those from 1073741824 to 2147483647 long writes that are stopped.\n"
     "Seeds from 2147483648 to 4294967295 use the timing of named databases.\n"
-    "Seeds from 20812000000 on add requests of sessions, from 20812500000 on concurrent transactions.\n";
+    "Seeds from 20812000000 on add requests of sessions, from 20812500000 on concurrent transactions.\n"
+    "Seeds from 281474976710656 on use edition 2: row locks beside triggers, FTS5 and migrations.\n";
 
 int usage(std::FILE* where, int code) { return std::fputs(kUsage.data(), where), code; }
 

@@ -1,6 +1,7 @@
 #include "sim/transaction_clients.h"
 
 #include <array>
+#include <set>
 
 #include "command/unit.h"
 #include "executor/settings.h"
@@ -25,11 +26,36 @@ std::string read_sql(unsigned object) {
   return object >= kListsFrom ? "SELECT e FROM tx_list" + number(object - kListsFrom) + " ORDER BY n"
                               : "SELECT v FROM " + table_of(object) + row_of(object);
 }
-std::string write_sql(unsigned object, std::uint64_t value) {
+std::string write_sql(unsigned object, std::uint64_t value, const Settings& settings) {
+  if (object >= kListsFrom && settings.row_locks) {  // generated IDs could commit out of order
+    const std::string list = "tx_list" + number(object - kListsFrom);
+    return "INSERT INTO " + list + " SELECT ifnull(max(n), 0) + 1, " + number(value) + " FROM " + list;
+  }
   if (object >= kListsFrom)
     return "INSERT INTO tx_list" + number(object - kListsFrom) + "(e) VALUES(" + number(value) + ")";
   return "UPDATE " + table_of(object) + " SET v=" + number(value) + ", had=had||'" + number(value) + ",'" +
          row_of(object);
+}
+
+// Notes 0 and 1 have the values of tx_2, and each write to tx_0 adds a note. An "x" exempts a table from delivery.
+constexpr const char* kIndexSchema = R"(
+  CREATE TABLE IF NOT EXISTS xt_note(id INTEGER PRIMARY KEY, v INTEGER);
+  CREATE VIRTUAL TABLE IF NOT EXISTS xt_search USING fts5(v);
+  CREATE TRIGGER IF NOT EXISTS xt_add AFTER UPDATE ON tx_0 BEGIN INSERT INTO xt_note(v) VALUES(new.v); END;
+  CREATE TRIGGER IF NOT EXISTS xt_edit AFTER UPDATE ON tx_2 BEGIN UPDATE xt_note SET v=new.v WHERE id=new.k; END;
+  CREATE TRIGGER IF NOT EXISTS xt_added AFTER INSERT ON xt_note BEGIN
+    INSERT INTO xt_search(rowid, v) VALUES(new.id, new.v); END;
+  CREATE TRIGGER IF NOT EXISTS xt_edited AFTER UPDATE ON xt_note BEGIN
+    UPDATE xt_search SET v=new.v WHERE rowid=new.id; END;
+  INSERT OR IGNORE INTO xt_note VALUES(0, 0), (1, 0))";
+constexpr const char* kCreateTrigger =
+    "CREATE TRIGGER IF NOT EXISTS tx_now AFTER UPDATE ON tx_perhaps BEGIN UPDATE tx_2 SET v=new.v, "
+    "had=had||new.v||',' WHERE k=0; END";
+constexpr const char* kDropTrigger = "DROP TRIGGER IF EXISTS tx_now";
+
+// A migration may find that its column has been added or dropped already.
+bool has_error(const std::string& results) {
+  return results.find("\"error\"") != std::string::npos && results.find("spare") == std::string::npos;
 }
 
 std::vector<unsigned> all_objects() {
@@ -70,6 +96,7 @@ struct TransactionClients::Running {
   bool slow = false;  // its client thinks for long
   bool over = false;
   bool pauses = false;  // after a first read, for so long that it yields the write lock
+  bool locks_rows = false, migrates = false, is_concurrent = false;
   enum class Style : std::uint8_t {
     Mixed,
     Reads,
@@ -83,6 +110,7 @@ struct TransactionClients::Statement {
     Read,
     Write,
     Probe,  // fails if the object has the value, so its failure is a read
+    Migration,
   } kind;
   unsigned object;
   std::uint64_t value;
@@ -112,11 +140,22 @@ void TransactionClients::set_up(std::function<void()> done) {
     statements.emplace_back("CREATE TABLE IF NOT EXISTS tx_counter(k INTEGER PRIMARY KEY, n INTEGER, had TEXT)");
     statements.emplace_back("INSERT OR IGNORE INTO tx_counter VALUES(0, 0, '')");
   }
+  if (shared_.settings.row_locks) statements.emplace_back(kIndexSchema);
   clients_.ask(request_of(pb::Request::EXECUTE, statements), Call::Way::Log,
                [this, done](const Result<command::Outcome>& result) {
-                 if (result) return done();
+                 if (result) return shared_.settings.row_locks ? set_edition(done) : done();
                  world().after(milliseconds(50), [this, done] { set_up(done); });
                });
+}
+
+void TransactionClients::set_edition(const std::function<void()>& done) {
+  pb::Request request = request_of(pb::Request::EXECUTE, {"PRAGMA edition=2"});
+  request.set_transaction(false);
+  request.set_may_set_edition(true);
+  clients_.ask(request, Call::Way::Log, [this, done](const Result<command::Outcome>& result) {
+    if (result && result->failed == 0) return done();
+    world().after(milliseconds(50), [this, done] { set_edition(done); });
+  });
 }
 
 void TransactionClients::start() {
@@ -157,7 +196,7 @@ void TransactionClients::single(unsigned client, const std::string& sql, std::ve
   history_.push_back({.name = "write " + number(place), .call = now(), .end = now(), .accesses = std::move(accesses)});
   clients_.ask(request_of(pb::Request::EXECUTE, {sql}), Call::Way::Log,
                [this, client, place, sure](const Result<command::Outcome>& result) {
-                 if (result && result->results.find("\"error\"") != std::string::npos)
+                 if (result && has_error(result->results))
                    world().violated("a single write failed: " + result->results);
                  history_[place].end = now();
                  if (result && sure) history_[place].fate = Fate::Acknowledged;
@@ -171,19 +210,26 @@ void TransactionClients::write_once(unsigned client) {
   const std::uint64_t die = world().below(10);
   const auto objects = all_objects();
   const unsigned object = die < 8 ? objects[world().below(objects.size())] : object_of(die == 8 ? 1 : 2, 0);
-  const std::string sql = die < 8 ? write_sql(object, value)
+  const std::string sql = die < 8 ? write_sql(object, value, shared_.settings)
                                   : std::string("UPDATE ") + (die == 8 ? "tx_by_trigger" : "tx_perhaps") +
                                         " SET v=" + number(value);
   single(client, sql, {{Access::Kind::Write, object, {value}}}, die != 9);
 }
 
 void TransactionClients::change_schema(unsigned client) {
-  const bool make = world().one_in(2);
-  single(client,
-         make ? "CREATE TRIGGER IF NOT EXISTS tx_now AFTER UPDATE ON tx_perhaps BEGIN UPDATE tx_2 SET v=new.v, "
-                "had=had||new.v||',' WHERE k=0; END"
-              : "DROP TRIGGER IF EXISTS tx_now",
-         {}, true);
+  if (shared_.settings.row_locks) return single(client, migration(), {}, true);
+  single(client, world().one_in(2) ? kCreateTrigger : kDropTrigger, {}, true);
+}
+
+std::string TransactionClients::migration() {
+  constexpr std::array kMigrations{kCreateTrigger,
+                                   kDropTrigger,
+                                   "ALTER TABLE xt_note ADD COLUMN spare DEFAULT 1",
+                                   "ALTER TABLE xt_note DROP COLUMN spare",
+                                   "CREATE INDEX IF NOT EXISTS tx_index ON tx_1(v)",
+                                   "DROP INDEX IF EXISTS tx_index",
+                                   "ANALYZE tx_list0"};
+  return kMigrations[world().below(kMigrations.size())];
 }
 
 void TransactionClients::read_all(unsigned client) {
@@ -231,10 +277,17 @@ void TransactionClients::transact(unsigned client) {
     if (one->style == Running::Style::Perhaps) one->statements_left = 1;
     one->slow = one->slow && world().one_in(4);  // with the write lock it would keep all others from committing
   }
+  if (shared_.settings.row_locks && !world().one_in(4)) {
+    one->locks_rows = !world().one_in(3);
+    one->migrates = world().one_in(one->locks_rows ? 20 : 4);
+    mode = one->locks_rows ? Mode::ReadCommitted : world().one_in(2) ? Mode::Immediate : Mode::Deferred;
+  }
+  one->is_concurrent = mode == Mode::Concurrent;
   if (mode == Mode::ReadOnly) one->style = Running::Style::Reads;
   one->pauses = mode == Mode::Immediate && shared_.settings.turn <= seconds(1) && world().one_in(4);
   if (one->pauses) one->style = Running::Style::Mixed, one->statements_left = 3;
   one->session = std::make_shared<Session>(shared_, *node, mode, one->key);
+  if (one->locks_rows) one->session->use_row_locks();
   history_.push_back({.name = "transaction " + number(transactions_), .call = now(), .end = now()});
   go_on(one);
 }
@@ -242,12 +295,23 @@ void TransactionClients::transact(unsigned client) {
 TransactionClients::Statement TransactionClients::next_statement(Running& one) {
   const auto objects = all_objects();
   const unsigned object = objects[world().below(objects.size())];
+  if (one.migrates && world().one_in(2)) return {Statement::Kind::Migration, 0, 0, migration()};
+  if (one.locks_rows && one.style == Running::Style::Mixed && world().one_in(2)) return locking_read(object);
   if (one.style == Running::Style::Reads || one.pauses) return {Statement::Kind::Read, object, 0, read_sql(object)};
   if (one.style != Running::Style::Mixed || (shared_.settings.concurrent && world().one_in(3)))
     return concurrent_statement(one, object);
-  if (!world().one_in(2)) return {Statement::Kind::Read, object, 0, read_sql(object)};
+  if (!one.locks_rows && !world().one_in(2)) return {Statement::Kind::Read, object, 0, read_sql(object)};
   const std::uint64_t value = ++values_;
-  return {Statement::Kind::Write, object, value, write_sql(object, value)};
+  return {Statement::Kind::Write, object, value, write_sql(object, value, shared_.settings)};
+}
+
+// Row locks are serializable only if every read locks. With DISTINCT, the clause locks the table, and so its new rows.
+TransactionClients::Statement TransactionClients::locking_read(unsigned object) {
+  std::string sql = read_sql(object) + (world().one_in(4) ? " FOR SHARE" : " FOR UPDATE");
+  if (object >= kListsFrom) sql.insert(sql.find(' '), " DISTINCT");
+  if (object < kListsFrom && world().one_in(3))
+    sql = (world().one_in(2) ? "SELECT (" : "SELECT v FROM (") + sql + ")";
+  return {Statement::Kind::Read, object, 0, sql};
 }
 
 // The statements that only seeds with concurrent transactions have. Locking transactions run them too.
@@ -257,16 +321,16 @@ TransactionClients::Statement TransactionClients::concurrent_statement(Running& 
   if (one.style == Running::Style::Perhaps)
     return {Kind::Write, object_of(2, 0), value, "UPDATE tx_perhaps SET v=" + number(value)};
   if (one.style == Running::Style::Blind && world().one_in(2))
-    return {Kind::Write, object, value, write_sql(object, value)};
+    return {Kind::Write, object, value, write_sql(object, value, shared_.settings)};
   if (one.style == Running::Style::Blind)
     return {Kind::Write, kCounter, value, "UPDATE tx_counter SET n=n+1, had=had||'" + number(value) + ",'"};
   // The table gets a row, which its constraint rejects, only if the register has the expected value.
-  if (object < kListsFrom && !world().one_in(6))
+  if (object < kListsFrom && !one.locks_rows && !world().one_in(6))
     return {Kind::Probe, object, newest_[object],
             "INSERT INTO tx_empty SELECT 1 FROM " + table_of(object) + row_of(object) +
                 " AND v=" + number(newest_[object])};
   if (object >= kListsFrom && world().one_in(2))  // a concurrent transaction falls back to locking
-    return {Kind::Write, object, value, write_sql(object, value) + " RETURNING n"};
+    return {Kind::Write, object, value, write_sql(object, value, shared_.settings) + " RETURNING n"};
   return {Kind::Write, object_of(1, 0), value, "UPDATE tx_by_trigger SET v=" + number(value)};
 }
 
@@ -278,7 +342,7 @@ bool TransactionClients::note_response(Running& one, const Statement& statement,
     mine.accesses.push_back({Access::Kind::Read, statement.object, {statement.value}});
     return true;
   }
-  if (results.find("\"error\"") != std::string::npos)
+  if (has_error(results))
     return world().violated("a statement of " + mine.name + " failed: " + results), false;
   if (statement.kind != Statement::Kind::Read) return true;
   std::optional<Access> access = seen(statement.object, results);
@@ -350,6 +414,7 @@ void TransactionClients::commit(const std::shared_ptr<Running>& one) {
 void TransactionClients::conflicted(const std::shared_ptr<Running>& one, const Error& why) {
   --asking_;
   const bool schema = why.detail == transaction::schema_conflict().detail;
+  if (shared_.settings.row_locks && !one->is_concurrent) return over(one, Fate::Refused);  // it has waited for locks
   ++shared_.concurrent[schema ? ConcurrentCounts::SchemaConflict : ConcurrentCounts::Conflict];
   if (!schema && one->style != Running::Style::Mixed)
     return world().violated(history_[one->place].name + " has read nothing and conflicts: " + why.text());
@@ -377,6 +442,8 @@ void TransactionClients::ask_fate(const std::shared_ptr<Running>& one) {
 
 void TransactionClients::over(const std::shared_ptr<Running>& one, Fate fate) {
   one->over = true;
+  // The client disconnects. Otherwise its locks would make the next client give up too, and few would commit.
+  if (shared_.settings.row_locks) world().after(world().around(milliseconds(20)), [one] { one->session->roll_back(); });
   Transaction& mine = history_[one->place];
   if (fate == Fate::Acknowledged && one->style == Running::Style::Perhaps) fate = Fate::Open;
   mine.fate = fate;
@@ -405,7 +472,23 @@ void TransactionClients::check(Node& node) {
     versions[kCounter] = parse_list(counter[0]);
     if (counter[1] != number(versions[kCounter].size())) return world().violated("an increment is lost");
   }
-  if (const auto wrong = check_serializable(history_, versions)) world().violated(*wrong);
+  if (const auto wrong = check_serializable(history_, versions)) return world().violated(*wrong);
+  if (shared_.settings.row_locks) check_index(node, versions);
+}
+
+void TransactionClients::check_index(Node& node, const Versions& versions) {
+  std::multiset<std::string> expected;
+  for (unsigned row = 0; row < kRows; ++row) {
+    for (const std::uint64_t value : versions.at(object_of(0, row))) expected.insert(number(value));
+    const std::vector<std::uint64_t>& edits = versions.at(object_of(2, row));
+    expected.insert(number(edits.empty() ? 0 : edits.back()));
+  }
+  const auto notes = node.column("SELECT v FROM xt_note");
+  if (std::multiset(notes.begin(), notes.end()) != expected)
+    return world().violated("the effect of a trigger is lost or repeated");
+  const auto found = node.column("SELECT n.v FROM xt_note n, xt_search(n.v) s WHERE s.rowid = n.id ORDER BY n.id");
+  if (found != notes || node.column("SELECT v FROM xt_search ORDER BY rowid") != notes)
+    world().violated("the full-text index differs from its table");
 }
 
 }  // namespace rq::sim

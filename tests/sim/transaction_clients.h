@@ -29,10 +29,13 @@ class TransactionClients {
   struct Running;  // a transaction of a client
   struct Statement;
 
+  void set_edition(const std::function<void()>& done);
   void next(unsigned client);
   void transact(unsigned client);
   Statement next_statement(Running& one);
+  Statement locking_read(unsigned object);
   Statement concurrent_statement(Running& one, unsigned object);
+  std::string migration();
   bool note_response(Running& one, const Statement& statement, const std::string& results);
   void go_on(const std::shared_ptr<Running>& one);
   void commit(const std::shared_ptr<Running>& one);
@@ -45,6 +48,7 @@ class TransactionClients {
   void raise_apply_rules();
   void note_writes(const Transaction& acknowledged);
   void single(unsigned client, const std::string& sql, std::vector<Access> accesses, bool sure);
+  void check_index(Node& node, const Versions& versions);
   Node* contact();
   std::int64_t now() const { return world().now().count(); }
   World& world() const { return shared_.world; }
