@@ -16,7 +16,7 @@ from concurrent.futures import wait
 from interleavings_test import CLIENTS, COMMIT_SEED, HANG_SECONDS, LONG, PostgreSQL, in_background, libpq, run_tests
 from row_locking import Database, finished, outcome, wait_for
 
-SCHEDULES = int(os.environ.get("RQ_SCHEDULES") or (200 if LONG else 4))
+LONG_SCHEDULES = {1: 200, 2: 40}  # by edition; an interactive migration waits up to a second for young transactions
 STEPS, GROUPS, TABLES = 120, (10, 20, 30), ("t", "part", "pin")
 SCHEMA = """CREATE TABLE t(id INTEGER PRIMARY KEY, u INTEGER UNIQUE, v INTEGER){0};
     CREATE TABLE part(id INTEGER PRIMARY KEY, parent INTEGER REFERENCES t ON DELETE CASCADE){0};
@@ -78,6 +78,7 @@ TRIGGERS = {  # a counter exists for every key, because only we would lock an ab
     "AFTER UPDATE ON t": "INSERT INTO audit VALUES(NEW.id, OLD.v, NEW.v)",
     "AFTER DELETE ON t": "INSERT INTO audit VALUES(OLD.id, OLD.v, -1)",
     "BEFORE INSERT ON hit": "UPDATE hits SET n = n + 1 WHERE id = NEW.k",
+    "AFTER DELETE ON hit": "INSERT INTO audit VALUES(OLD.id, OLD.k, -1)",
     "AFTER DELETE ON part": "UPDATE removals SET n = n + 1 WHERE id = OLD.parent",
 }
 BOOKING_EVENTS = ("BEFORE INSERT ON booking", "BEFORE UPDATE ON booking")
@@ -88,7 +89,8 @@ INDEXES = [  # the options of FTS5, and what follows an UPDATE and a DELETE
     ("", "UPDATE words SET u = NEW.u, v = NEW.v WHERE rowid = NEW.id", "DELETE FROM words WHERE rowid = OLD.id"),
     (", content=t, content_rowid=id", f"{REMOVE_WORDS}; {ADD_WORDS}", REMOVE_WORDS),
 ]
-# No LIMIT or join discards rows of a view, because only we would lock those.
+# No LIMIT or join discards rows of a view, because only we would lock those. No claim waits for a second row: the judge
+# would repeat it, and choose another row, even if the holder has released only a skipped one.
 NEXT = "FROM t WHERE id {in_group} ORDER BY v, id LIMIT 1 FOR UPDATE SKIP LOCKED"
 NESTED_ONE_ROW = (
     ["INSERT INTO hit VALUES({new}, {id})", "UPDATE hits SET n = n * 2 WHERE id = {id} RETURNING *"],
@@ -115,10 +117,11 @@ NESTED_MANY_ROWS = (
         "SELECT * FROM hits h JOIN (SELECT id FROM t) s ON s.id = h.id WHERE h.id = {id} FOR {strength} OF s",
         "SELECT * FROM t WHERE id = {id} AND id IN (SELECT id FROM hits) FOR {strength}",
         "UPDATE hits SET n = coalesce((SELECT v FROM t WHERE id = {other} FOR {strength}), 0) WHERE id = {id}",
-        f"UPDATE hits SET n = n + 1 WHERE id IN (SELECT id {NEXT}) RETURNING *",
-        f"DELETE FROM t WHERE id IN (SELECT id {NEXT}) RETURNING *",
-        """WITH w AS (SELECT id FROM part WHERE parent {in_group} ORDER BY id LIMIT 2 FOR UPDATE SKIP LOCKED)
-           DELETE FROM part WHERE id IN (SELECT id FROM w) RETURNING *""",
+        "DELETE FROM hit WHERE id IN (SELECT id FROM hit WHERE k = {id} FOR UPDATE SKIP LOCKED) RETURNING *",
+        """WITH w AS (SELECT id FROM hit WHERE k {in_group} ORDER BY id LIMIT 2 FOR UPDATE SKIP LOCKED)
+           DELETE FROM hit WHERE id IN (SELECT id FROM w) RETURNING *""",
+        """UPDATE hits SET n = n + 1 WHERE id IN
+           (SELECT id FROM hits WHERE id {in_group} ORDER BY n, id LIMIT 2 FOR UPDATE SKIP LOCKED) RETURNING *""",
     ],
 )
 BOOKINGS = 40  # a group of its own
@@ -327,7 +330,7 @@ class Edition2Schedule(Schedule):
         assert comparable(found) == sorted(self.judge.execute(client, expected)), f"{self}\nbut got {found}"
 
     def serial(self, *statements):
-        """No other client uses these tables, so nothing may wait."""
+        """The other clients do not use these tables, so each statement must end while their transactions are open."""
         for sql in statements:
             self.history.append(f"s: {sql}")
             result = finished(in_background(self.run_serially, sql), self)
@@ -365,9 +368,9 @@ class Edition2Schedule(Schedule):
 
 
 def run_schedules(judge, kind=Schedule):
-    seen = Counter()
+    seen, count = Counter(), int(os.environ.get("RQ_SCHEDULES") or (LONG_SCHEDULES[kind.edition] if LONG else 4))
     with Database(3 if LONG else 1, edition=kind.edition) as ours:
-        for seed in range(COMMIT_SEED, COMMIT_SEED + SCHEDULES):
+        for seed in range(COMMIT_SEED, COMMIT_SEED + count):
             our_schema, their_schema = kind.schemas(seed)
             judge.query(f"DROP SCHEMA {judge.name} CASCADE; CREATE SCHEMA {judge.name}; {their_schema}")
             with ours.case(our_schema):
