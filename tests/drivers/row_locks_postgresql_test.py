@@ -72,7 +72,7 @@ MORE_TABLES = """CREATE TABLE audit(id INTEGER, was INTEGER, becomes INTEGER);
     CREATE TABLE booking(id INTEGER PRIMARY KEY, day INTEGER); INSERT INTO booking VALUES(1, 0);
     CREATE TABLE other(id INTEGER PRIMARY KEY, v INTEGER); INSERT INTO other VALUES(1, 0);
     CREATE VIEW shown AS SELECT v AS amount, id FROM t WHERE v >= 0;
-    CREATE VIEW parts AS SELECT p.id, parent, v FROM t JOIN part p ON parent = t.id"""
+    CREATE VIEW parts AS SELECT p.id, parent, amount FROM shown JOIN part p ON parent = shown.id"""
 TRIGGERS = {  # a counter exists for every key, because only we would lock an absent one
     "AFTER INSERT ON t": "INSERT INTO audit VALUES(NEW.id, -1, NEW.v)",
     "AFTER UPDATE ON t": "INSERT INTO audit VALUES(NEW.id, OLD.v, NEW.v)",
@@ -89,8 +89,7 @@ INDEXES = [  # the options of FTS5, and what follows an UPDATE and a DELETE
     ("", "UPDATE words SET u = NEW.u, v = NEW.v WHERE rowid = NEW.id", "DELETE FROM words WHERE rowid = OLD.id"),
     (", content=t, content_rowid=id", f"{REMOVE_WORDS}; {ADD_WORDS}", REMOVE_WORDS),
 ]
-# No LIMIT or join discards rows of a view, because only we would lock those. No claim waits for a second row: the judge
-# would repeat it, and choose another row, even if the holder has released only a skipped one.
+# No claim waits for a second row: the judge would repeat it and choose another, if the holder released a skipped one.
 NEXT = "FROM t WHERE id {in_group} ORDER BY v, id LIMIT 1 FOR UPDATE SKIP LOCKED"
 NESTED_ONE_ROW = (
     ["INSERT INTO hit VALUES({new}, {id})", "UPDATE hits SET n = n * 2 WHERE id = {id} RETURNING *"],
@@ -100,7 +99,7 @@ NESTED_ONE_ROW = (
         "SELECT coalesce((SELECT v FROM t WHERE id = {id} FOR {strength} {nowait}), -1)",
         "WITH w AS (SELECT * FROM t WHERE id = {id} FOR {strength} {nowait}) SELECT * FROM w",
         "SELECT * FROM shown WHERE id = {id} FOR {strength} {nowait}",
-        "SELECT * FROM shown WHERE id {in_group} AND amount % 2 = 0 FOR {strength} SKIP LOCKED",
+        "SELECT * FROM shown WHERE id {in_group} ORDER BY amount, id LIMIT 1 FOR {strength} SKIP LOCKED",
         "SELECT count(*) FROM (SELECT id FROM t WHERE id {in_group} FOR {strength} SKIP LOCKED) s",
         "INSERT INTO taken SELECT {new}, v FROM t WHERE id = {id} FOR {strength} {nowait} RETURNING *",
         f"INSERT INTO taken SELECT {{new}}, id {NEXT} RETURNING *",
