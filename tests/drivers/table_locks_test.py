@@ -87,8 +87,9 @@ def test_each_use_of_the_exclusive_lock_is_counted_and_explained():
 
 def test_a_schema_change_waits_only_for_jobs_on_its_tables():
     new = "INSERT INTO job(v) VALUES(7) RETURNING id"
-    rebuild = """CREATE TABLE n(id INTEGER PRIMARY KEY, v) | m: INSERT INTO n SELECT * FROM t | m: DROP TABLE t
-        m: ALTER TABLE n RENAME TO t | m: PRAGMA foreign_key_check -> none"""
+    rebuild = """CREATE TABLE n(id INTEGER PRIMARY KEY AUTOINCREMENT, v) | m: INSERT INTO n SELECT * FROM t
+        m: DROP TABLE t | m: ALTER TABLE n RENAME TO t | m: UPDATE sqlite_sequence SET seq = 9 WHERE name = 't'
+        m: PRAGMA foreign_key_check -> none"""
     beside = (
         "x: CREATE INDEX i ON t(v) | x: ANALYZE | x: PRAGMA optimize | x: PRAGMA user_version = 3 | x: DROP INDEX i",
         "x: CREATE TABLE u AS SELECT v FROM job | x: SELECT v FROM u -> 0 0",

@@ -53,8 +53,8 @@ Diagnosis diagnose_exclusive_lock(const Expense& one, const std::string& waited)
   const auto* const found = std::ranges::find(Uses::kReasons, one.reason(), &Uses::Description::name);
   const Uses::Description& reason = found != Uses::kReasons.end() ? *found : Uses::kReasons.back();
   return {one, "exclusive_lock",
-          "Exclusive lock: " + waited + " in the " + rounded_time(one.time_us()) + " for which it was needed by " +
-              std::string(reason.cause),
+          "Exclusive lock: " + std::string(reason.cause) + " wanted or held it for " + rounded_time(one.time_us()) +
+              ", and " + waited + ", including that one",
           std::string(reason.advice)};
 }
 

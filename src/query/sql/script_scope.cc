@@ -58,6 +58,7 @@ struct Mentions {
       } else if (tokens.take("into") || tokens.take("update") || tokens.take("delete")) {
         if (tokens.take("or")) tokens.advance();
         tokens.take("from");
+        if (tokens.take("on")) continue;  // the event of a trigger
         const std::string target = take_object_name(tokens);
         has_actions = has_actions || target == "cascade" || target == "set";
         targets.add(target);
@@ -96,17 +97,8 @@ class ScriptScope {
 
   bool add_schema() {
     if (targets_.empty() && dropped_.empty()) return true;
-    Result<Statement> objects = connection_.prepare("SELECT name, tbl_name, sql FROM main.sqlite_schema");
-    if (!objects) return false;
-    int code = objects->step();
-    for (; code == SQLITE_ROW; code = objects->step()) {
-      if (dropped_.meets({objects->text(0)})) scope_.written.add(objects->text(1));
-      if (targets_.empty()) continue;
-      const Mentions mentions(objects->text(2), connection_.additions());
-      if (mentions.runs_sql) return false;
-      add_effects(lower_case(objects->text(1)), mentions);
-    }
-    return code == SQLITE_DONE;
+    const bool has_temporary = sqlite3_db_filename(connection_.handle(), "temp") != nullptr;
+    return add_objects("main") && (!has_temporary || add_objects("temp"));
   }
 
   TableLocks finish() {
@@ -123,6 +115,20 @@ class ScriptScope {
   }
 
  private:
+  bool add_objects(const std::string& schema) {
+    Result<Statement> objects = connection_.prepare("SELECT name, tbl_name, sql FROM " + schema + ".sqlite_schema");
+    if (!objects) return false;
+    int code = objects->step();
+    for (; code == SQLITE_ROW; code = objects->step()) {
+      if (dropped_.meets({objects->text(0)})) scope_.written.add(objects->text(1));
+      if (targets_.empty()) continue;
+      const Mentions mentions(objects->text(2), connection_.additions());
+      if (mentions.runs_sql) return false;
+      add_effects(lower_case(objects->text(1)), mentions);
+    }
+    return code == SQLITE_DONE;
+  }
+
   bool add_statement(const StatementFacts& facts) {
     if (facts.verb == Verb::Vacuum || facts.verb == Verb::Attach || facts.verb == Verb::Detach) return false;
     const Mentions mentions(facts.text, connection_.additions());
@@ -134,8 +140,7 @@ class ScriptScope {
     (facts.verb == Verb::Drop && definition.belongs_to_table() ? dropped_ : scope_.written).add(definition.name);
     scope_.add({.used = mentions.parents, .written = mentions.new_names});
     add_effects(definition.name, mentions);
-    // A later request would not find a temporary trigger in the schema.
-    return definition.is_ordinary && !mentions.runs_sql && !(facts.temporary && definition.kind == "trigger");
+    return definition.is_ordinary && !mentions.runs_sql;
   }
 
   // Of a definition that belongs to this table.

@@ -212,7 +212,10 @@ TableUse everything_within_scope(Connection& connection, const pb::Request& requ
   TableUse use = TableUse::everything();
   std::optional<TableLocks> scope = request.load() ? std::nullopt : scope_of_script(connection, request);
   if (!scope) return use;
-  const TableSet written = Names(connection.handle()).resolve(scope->written);
+  TableSet written;  // no row change depends on the sequences or the statistics
+  for (const std::string& name : scope->written.names())
+    if (name != "sqlite_sequence" && !name.starts_with("sqlite_stat")) written.add(name);
+  written = Names(connection.handle()).resolve(written);
   scope->add({written, written});
   if (!written.meets({kSchemaTable})) use.scope = std::move(scope);
   return use;

@@ -65,7 +65,7 @@ class TableUseTest : public ::testing::Test {
 };
 
 TEST_F(TableUseTest, AScriptHasTheScopeOfWhatItDefinesAndWrites) {
-  run("CREATE INDEX [on] ON log(what)");
+  run("CREATE INDEX [on] ON log(what); CREATE TEMP TRIGGER g AFTER DELETE ON strict_child BEGIN DELETE FROM log; END");
   for (const auto& [sql, scope] : std::map<const char*, const char*>{
            {"CREATE UNIQUE INDEX IF NOT EXISTS main.i ON \"B\"(v)", "b | "},
            {"CREATE TABLE n(a, log REFERENCES 'Parent'(id)) STRICT", "n | parent "},
@@ -82,9 +82,10 @@ TEST_F(TableUseTest, AScriptHasTheScopeOfWhatItDefinesAndWrites) {
            {"INSERT INTO log SELECT term FROM words, b", "log | b words "},
            {"PRAGMA foreign_keys = OFF", "all"},
            {"CREATE TABLE n(v); VACUUM", "all"},
-           {"CREATE TABLE n(v); DELETE FROM sqlite_sequence", "all"},
+           {"CREATE TABLE n(v); DELETE FROM sqlite_sequence", "n sqlite_sequence | "},
            {"CREATE TABLE n(v); UPDATE sqlite_master SET sql = ''", "all"},
-           {"CREATE TEMP TRIGGER t AFTER INSERT ON b BEGIN SELECT 1; END", "all"},
+           {"INSERT INTO outside VALUES(1); SELECT typo", "a outside | "},
+           {"DELETE FROM strict_child; SELECT typo", "log strict_child | parent "},
            {"CREATE VIRTUAL TABLE n USING rtree(id, x, y)", "all"}})
     EXPECT_EQ(scope_of(sql), scope) << sql;
 }

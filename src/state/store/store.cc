@@ -41,6 +41,12 @@ command::Outcome refused(std::string error, int code = 0) {
   return {.error = std::move(error), .error_code = code, .error_effect = WriteEffect::None};
 }
 
+bool names_sequences(const pb::Request& request) {
+  return std::ranges::any_of(request.statements(), [](const pb::Statement& statement) {
+    return !std::ranges::search(statement.sql(), std::string_view("sqlite_sequence"), {}, lower_letter).empty();
+  });
+}
+
 }  // namespace
 
 void SqlJob::finish(Result<command::Outcome>&& result) {
@@ -790,12 +796,6 @@ bool Store::claim_relayed(SqlJob& job) {
   }
   earlier ? job.finish(**std::move(earlier)) : job.failed(earlier.error());
   return false;
-}
-
-static bool names_sequences(const pb::Request& request) {
-  return std::ranges::any_of(request.statements(), [](const pb::Statement& statement) {
-    return !std::ranges::search(statement.sql(), std::string_view("sqlite_sequence"), {}, lower_letter).empty();
-  });
 }
 
 void Store::propose(const std::shared_ptr<SqlJob>& job) {

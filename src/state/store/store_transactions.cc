@@ -110,13 +110,13 @@ transaction::ExclusiveUses::Handle Store::note_exclusive_lock(transaction::Exclu
 
 transaction::Gate::Detours Store::detours_of(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
                                              const transaction::Gate::Mark& compiled, bool may_share) {
+  using transaction::ExclusiveUses;
   if (!has_row_locks()) return {};
   if (uses.written.is_all()) {
     may_share = may_share && transaction::TrialWrite::is_possible(job->request, uses);
     const bool has_scope = uses.scope && !uses.scope->used.is_all() && executor::has_table_locks(settings());
-    const auto reason = transaction::ExclusiveUses::reason_of(job->request);
     if (!may_share && !has_scope && !job->exclusive_use_)
-      job->exclusive_use_ = note_exclusive_lock(reason, job->user, job->request);
+      job->exclusive_use_ = note_exclusive_lock(ExclusiveUses::reason_of(job->request), job->user, job->request);
   }
   transaction::Gate::Detours detours;
   if (may_share) detours.share = [=, this](const sql::TableUse& same) { write_with_row_locks(job, same, compiled); };

@@ -26,7 +26,7 @@ class ExclusiveUses {
       {{"vacuum", "VACUUM", "run it when few transactions are open"},
        {"load", "a load", "run it when few transactions are open"},
        {"setting", "a PRAGMA that sets something", "set it once, and outside of a transaction"},
-       {"schema_change", "a schema change", "use edition 2, and change the schema before any row of a transaction"},
+       {"schema_change", "a schema change", "in edition 2, it needs none unless it follows a write in its transaction"},
        {"serial_transaction", "a serializable transaction", "use edition 2, or the mode read_committed"},
        {"size", "the size of a transaction", "split it into several transactions"},
        {"statement", "a statement that cannot use row locks", "see What stays serial in the manual"}});
