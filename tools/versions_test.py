@@ -5,6 +5,7 @@ Package managers keep an installed driver whose version is not lower. Each drive
 must build from its directory alone.
 """
 
+import json
 import re
 import unittest
 
@@ -23,7 +24,8 @@ PLACES = {
     "clients/python/rqlitepp/__init__.py": r'__version__ = "(\d+)\.0\.0"',
     # The package can be installed as @libsql/client, so npm must accept it where 0.18 of that one is required.
     "clients/typescript/package.json": r'"version": "0\.18\.(\d+)"',
-    "docs/develop/java.md": r"rqlitepp-[\w-]+:(\d+)\.0\.0",
+    "docs/develop/java.md": r"rqlitepp-[\w-]+(?::|</artifactId>\s*<version>)(\d+)\.0\.0",
+    "package.json": r'"version": "0\.18\.(\d+)"',
     "src/admin/connect/templates.h": r"rqlitepp-[\w-]+:(\d+)\.0\.0",
     "tests/clients/driver-java/pom.xml": JAR,
     "tests/clients/driver-spring/pom.xml": JAR,
@@ -40,6 +42,15 @@ class VersionsTest(unittest.TestCase):
     def test_every_driver_is_checked(self):
         for driver in (path for path in (TOP / "clients").iterdir() if path.is_dir()):
             self.assertTrue(any((TOP / name).is_relative_to(driver) for name in PLACES), driver)
+
+    def test_npm_installs_the_same_package_from_a_git_url(self):
+        """npm reads only the manifest at the top of a repository, and builds with that one's tools."""
+        top, driver, tools = (
+            json.loads((TOP / folder / "package.json").read_text())
+            for folder in (".", "clients/typescript", "tools/console")
+        )
+        self.assertLessEqual(top.pop("devDependencies").items(), tools["devDependencies"].items())
+        self.assertEqual(top | {"scripts": None}, driver | {"scripts": None})
 
     def test_the_changelog_has_a_section_for_each_release(self):
         expected = ["Unreleased", *(f"Release {release.number}" for release in reversed(releases()))]
