@@ -20,7 +20,7 @@ def java_command(main_class: str, folder: str = ".") -> list[str]:
 
 @dataclass
 class Maven:
-    """A project that depends on clients/java, which is installed as the manual says."""
+    """A project that depends on clients/java, whose jars are built and installed one by one."""
 
     source: str
     test: list[str]
