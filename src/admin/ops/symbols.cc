@@ -9,7 +9,11 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <filesystem>
 #include <memory>
+#include <span>
+
+#include "base/hex.h"
 
 namespace rq::ops {
 namespace {
@@ -50,20 +54,47 @@ std::string hex(std::uintptr_t value) {
   return {text, static_cast<std::size_t>(std::snprintf(text, sizeof text, "0x%lx", static_cast<unsigned long>(value)))};
 }
 
+// In hexadecimal; empty if the program has none.
+std::string build_id(const dl_phdr_info& program) {
+  for (const Elf64_Phdr& segment : std::span(program.dlpi_phdr, program.dlpi_phnum)) {
+    if (segment.p_type != PT_NOTE) continue;
+    const auto* notes = reinterpret_cast<const char*>(program.dlpi_addr + segment.p_vaddr);
+    const std::size_t unit = segment.p_align == 8 ? 8 : 4;
+    const auto aligned = [unit](std::size_t offset) { return (offset + unit - 1) / unit * unit; };
+    for (std::size_t at = 0; at + sizeof(Elf64_Nhdr) <= segment.p_memsz;) {
+      Elf64_Nhdr note{};
+      std::memcpy(&note, notes + at, sizeof note);
+      const char* owner = notes + at + sizeof note;
+      const std::size_t value = aligned(at + sizeof note + note.n_namesz);
+      at = aligned(value + note.n_descsz);
+      if (note.n_type == NT_GNU_BUILD_ID && note.n_namesz == 4 && std::memcmp(owner, "GNU", 4) == 0)
+        return hex_of({notes + value, note.n_descsz});
+    }
+  }
+  return {};
+}
+
 }  // namespace
 
 Symbols::Symbols() {
+  dl_phdr_info program{};
   dl_iterate_phdr(
-      [](dl_phdr_info* info, std::size_t, void* self) {
-        static_cast<Symbols*>(self)->base_ = info->dlpi_addr;  // the program itself comes first
+      [](dl_phdr_info* info, std::size_t, void* first) {
+        *static_cast<dl_phdr_info*>(first) = *info;  // the program itself comes first
         return 1;
       },
-      this);
-  load();
+      &program);
+  base_ = program.dlpi_addr;
+  load("/proc/self/exe");
+  if (!functions_.empty()) return;
+  std::string id = build_id(program);
+  std::error_code error;
+  const std::filesystem::path directory = std::filesystem::read_symlink("/proc/self/exe", error).parent_path();
+  if (!error && !id.empty()) load(directory / "../lib/debug/.build-id" / (id.insert(2, "/") + ".debug"));
 }
 
-void Symbols::load() {
-  const std::unique_ptr<FILE, CloseFile> file(std::fopen("/proc/self/exe", "rbe"));
+void Symbols::load(const std::string& path) {
+  const std::unique_ptr<FILE, CloseFile> file(std::fopen(path.c_str(), "rbe"));
   Elf64_Ehdr header{};
   if (!file || !read_at(file.get(), 0, &header, 1) || std::memcmp(header.e_ident, ELFMAG, SELFMAG) != 0 ||
       header.e_ident[EI_CLASS] != ELFCLASS64)

@@ -1,5 +1,6 @@
 // Symbols: names of the functions of this process, for profiles and stack dumps. Reads the symbol table of its own file
-// once (release builds keep it) and asks the loader for libraries. One thread; not for signal handlers.
+// once, and asks the loader for libraries. The table of a stripped PREFIX/bin/PROGRAM is in PREFIX/lib/debug/.build-id,
+// under the build ID, so that of another build is never used. One thread; not for signal handlers.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +21,7 @@ class Symbols {
     std::uintptr_t begin, size;
     std::uint32_t name;  // offset into names_
   };
-  void load();
+  void load(const std::string& path);
   std::string look_up(std::uintptr_t address) const;
 
   std::uintptr_t base_ = 0;          // where this program is loaded
