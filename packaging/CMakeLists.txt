@@ -30,6 +30,8 @@ foreach(example compose nginx three-nodes kubernetes monitoring clients retry)
   install(FILES ${files} DESTINATION ${doc_dir}/examples/${example})
   install(PROGRAMS ${scripts} DESTINATION ${doc_dir}/examples/${example})
 endforeach()
+# Only `./dev package` builds them, so that the server needs no toolchain of another language.
+install(DIRECTORY ${CMAKE_BINARY_DIR}/drivers DESTINATION ${CMAKE_INSTALL_DATADIR}/rqlite OPTIONAL)
 install(FILES rqlited.service DESTINATION lib/systemd/system)      # its programs are those under /usr/bin
 install(FILES rqlited.service DESTINATION ${doc_dir}/packaging)    # the manual links to it
 foreach(program rqlited rqlite rqbench)            # bash and fish look for a file of the command's name
@@ -58,6 +60,7 @@ rq_write_licenses(third_party_static ${CMAKE_CURRENT_BINARY_DIR}/static libc.a)
 file(GENERATE OUTPUT tarball.sh CONTENT "rm -rf ${tarball}
 '${CMAKE_COMMAND}' --install .. --prefix ${tarball} > /dev/null
 cp static/rqlited static/rqlite static/rqbench ${tarball}/${CMAKE_INSTALL_BINDIR}
+'${CMAKE_CURRENT_SOURCE_DIR}/split_symbols.sh' '${CMAKE_OBJCOPY}' ${tarball}
 cp static/licenses.txt ${tarball}/${doc_dir}/copyright
 cp static/sbom.cdx.json ${tarball}/${doc_dir}
 mkdir -p ../package
@@ -79,7 +82,8 @@ JSON and a shell serve people and programs. Takes the place of rqlite v10 withou
 change to its clients.")
 set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
 set(CPACK_PACKAGE_DIRECTORY ${CMAKE_BINARY_DIR}/package)
-set(CPACK_STRIP_FILES OFF)                       # symbols stay: profiles and stack dumps name functions
+set(CPACK_STRIP_FILES OFF)                       # stage.cmake does it, and keeps the symbols
+set(CPACK_RQ_OBJCOPY ${CMAKE_OBJCOPY})
 set(CPACK_PRE_BUILD_SCRIPTS ${CMAKE_CURRENT_SOURCE_DIR}/debian/stage.cmake)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION database)

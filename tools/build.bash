@@ -115,6 +115,26 @@ record_profile() {
   echo "$sources" > $directory/profiled
 }
 
+# Fills the directory that the packages carry. build/release/package also gets the wheel, the jars and the npm package.
+build_drivers() { # DIRECTORY
+  local drivers=$1 package=build/release/package name
+  install_packages python3-pip python3-setuptools python3-wheel
+  command -v javac > /dev/null || install_packages default-jdk-headless
+  command -v mvn > /dev/null || install_packages maven
+  command -v npm > /dev/null || install_packages npm
+  rm -rf "$drivers" build/release/python $package/*.whl # the wheel's name has the version
+  mkdir -p "$drivers" $package
+  cp -r clients/python build/release/python # setuptools writes into its source
+  /usr/bin/python3 -m pip wheel -q --no-build-isolation --no-index -w "$drivers" build/release/python
+  clients/typescript/build "$drivers/rqlitepp.tgz"
+  cp -r clients/go "$drivers/go"
+  clients/java/publish "$drivers/maven"
+  cp "$drivers"/*.{whl,tgz} $package
+  for name in rqlitepp-{jdbc,hibernate,spring-boot-starter}; do
+    cp "$drivers/maven/rqlitepp/$name"/*/*[0-9].jar "$package/$name.jar"
+  done
+}
+
 # The revision is the time of the commit, so that apt can order the packages. All architectures end in one directory.
 pack_for_debian() {  # preset
   local revision package

@@ -145,6 +145,9 @@ def test_the_installer_and_the_unit_report_mistakes():
         site.init("-hosts db1 -history history.json")
         wait_for(lambda: "ERR" not in site.sql("CREATE TABLE t(v)", None), "a leader")
         site.sql(".sync")
+        machine.sh("systemctl kill --signal=QUIT rqlited")
+        wait_for(lambda: "rq::replica::" in machine.sh("journalctl -u rqlited"), "names from the separate symbols")
+        machine.sh("systemctl restart rqlited")
 
         def install(directory, flags="", status=1):
             return site.type(f"tar -C {directory} -cf - . | ssh db1 sudo rqlite-install {flags}", status)

@@ -43,6 +43,16 @@ def check_third_party_code(build, top):
     assert not [one for one in listed if " ".join(one) not in notices]
 
 
+def check_separate_symbols(node, top):
+    """Stack traces name functions, and still work without the file."""
+    status, stacks = node.request("GET", "/debug/pprof/goroutine")
+    assert status == 200 and "rq::replica::" in stacks, stacks
+    (symbols,) = top.glob("lib/debug/.build-id/*/*.debug")
+    symbols.unlink()
+    status, stacks = node.request("GET", "/debug/pprof/goroutine")
+    assert status == 200 and "0x" in stacks and "rq::" not in stacks, stacks
+
+
 def main(build, directory):
     # Not the target `tarball`: after an edit or a commit, it would relink the binaries that other tests are running.
     subprocess.run(["sh", "-e", "tarball.sh"], cwd=build / "packaging", check=True, stderr=subprocess.STDOUT)
@@ -57,6 +67,7 @@ def main(build, directory):
     for program in ("rqlited", "rqlite", "rqbench"):
         headers = output("readelf", "--program-headers", top / "bin" / program)
         assert "LOAD" in headers and "INTERP" not in headers, f"{program} is not static"
+        assert ".symtab" not in output("readelf", "--sections", top / "bin" / program), f"{program} is not stripped"
         check_hardening(top / "bin" / program)
         check_hardening(build / "bin" / program)
     check_third_party_code(build, top)
@@ -69,6 +80,7 @@ def main(build, directory):
         shell = [top / "bin/rqlite", "-H", "localhost", "-p", cluster.nodes[0].http_addr.split(":")[1]]
         output(*shell, "-e", "CREATE TABLE t(v)", "-e", "INSERT INTO t VALUES(6 * 7001)")
         assert "42006" in output(*shell, "-e", "SELECT v FROM t")
+        check_separate_symbols(cluster.nodes[0], top)
 
 
 if __name__ == "__main__":
