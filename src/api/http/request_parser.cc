@@ -103,6 +103,9 @@ void RequestParser::on_field_impl(Field field, Text name, Text value, error_code
     case Field::keep_alive:
       request_.owns_connection = value == "rqlite-session";
       return;
+    case Field::connection:
+      has_drivers_connection_ = value == "keep-alive, rqlite";
+      return;
     case Field::forwarded:
       request_.proxied = true;
       return;
@@ -120,6 +123,7 @@ void RequestParser::on_field_impl(Field field, Text name, Text value, error_code
         if (names != trimmed(value)) names += (names.empty() ? "" : ", ") + trimmed(value);
       }
       if (beast::iequals(name, "X-Forwarded-For")) request_.proxied = true;
+      if (beast::iequals(name, "X-Rqlite-Hop")) expects_drivers_connection_ = true;
       if (beast::iequals(name, kCsrfToken)) keep(request_.csrf_token);
       if (beast::iequals(name, "X-Requested-With") && beast::iequals(trimmed(value), "console"))
         request_.by_console = true;

@@ -41,7 +41,10 @@ class RequestParser final : public boost::beast::http::basic_parser<true> {
   void on_request_impl(boost::beast::http::verb, Text method, Text target, int version, error_code& error) override;
   void on_response_impl(int, Text, int, error_code&) override {}
   void on_field_impl(Field field, Text name, Text value, error_code& error) override;
-  void on_header_impl(error_code&) override { in_head_ = false; }
+  void on_header_impl(error_code&) override {
+    in_head_ = false;
+    if (expects_drivers_connection_ && !has_drivers_connection_) request_.owns_connection = false;
+  }
   void on_body_init_impl(const boost::optional<std::uint64_t>&, error_code&) override {}
   std::size_t on_body_impl(Text bytes, error_code& error) override;
   void on_chunk_header_impl(std::uint64_t, Text extensions, error_code& error) override {
@@ -59,6 +62,8 @@ class RequestParser final : public boost::beast::http::basic_parser<true> {
   Request request_;
   std::string body_;
   bool http11_ = false, has_host_ = false, expects_continue_ = false, in_head_ = true;
+  // Some proxies forward Keep-Alive, but not the Connection header that a driver announces with X-Rqlite-Hop.
+  bool expects_drivers_connection_ = false, has_drivers_connection_ = false;
 };
 
 }  // namespace rq::http

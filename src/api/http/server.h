@@ -89,7 +89,7 @@ struct Request {
   bool has_content_length = false;
   bool websocket = false;                     // the client wants to speak that from here on
   bool proxied = false;                       // it has Forwarded or X-Forwarded-For
-  bool owns_connection = false;               // Keep-Alive: rqlite-session, which HTTP proxies remove
+  bool owns_connection = false;               // Keep-Alive: rqlite-session, and no sign of an HTTP proxy
   std::shared_ptr<RareHeaders> rare_headers;  // may be null
   std::shared_ptr<const std::string> client;  // address(), which the requests of a connection share
 };
