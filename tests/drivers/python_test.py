@@ -204,6 +204,15 @@ def test_a_response_with_ambiguous_framing_is_refused():
         raised(_http.Lost, _http.ResponseReader().feed, b"HTTP/1.1 200 OK" + rest)
 
 
+def test_a_connection_that_the_response_ends_is_not_used_again():
+    for start, closes in [
+        (b"HTTP/1.0 200 OK", True),
+        (b"HTTP/1.0 200 OK\r\nConnection: keep-alive", False),
+        (b"HTTP/1.1 200 OK\r\nConnection: Upgrade, close", True),
+    ]:
+        assert _http.ResponseReader().feed(start + b"\r\nContent-Length: 1\r\n\r\nx").closes == closes, start
+
+
 def test_a_response_in_one_piece_is_read_like_one_in_several():
     def read(*pieces):
         reader = _http.ResponseReader()

@@ -22,6 +22,7 @@ from ._http import (
     ResponseReader,
     Steps,
     T,
+    greeting_for,
 )
 from ._probes import Silence, note_response
 from ._rows import Converters
@@ -93,6 +94,7 @@ class BlockingTransport:
         self._settings = settings
         self._lock = threading.RLock()  # a generator of parameters may use the connection
         self._idle: Socket | None = None  # only between two exchanges, so an unfinished one is never continued
+        self._used = 0.0  # when its latest exchange began
         self._interrupted = False
         self._process = os.getpid()
 
@@ -142,23 +144,41 @@ class BlockingTransport:
             self._interrupted = False
             raise Interrupted("interrupted")
 
+    def _greet(self, connection: Socket | None, exchange: Exchange) -> Socket:
+        """Returns a connection that works: this one or a new one."""
+        node, seconds = exchange.node, exchange.greeting_seconds(is_new=not connection)
+        with contextlib.ExitStack() as unless_kept:
+            try:
+                connection = connection or self._connect(exchange)
+                unless_kept.callback(connection.close)
+                response = connection.ask(greeting_for(self._settings, node), seconds)
+                if response.closes or not connection.is_idle():
+                    return self._connect(exchange)
+            except Silent as error:
+                raise ConnectTimeout(error) from None
+            except (Broken, Lost) as error:
+                raise NotSent(error) from error.__cause__
+            connection.served_by = response.served_by
+            unless_kept.pop_all()
+            return connection
+
     def _connect(self, exchange: Exchange) -> Socket:
-        try:
-            connection = Socket(exchange.node, self._settings.tls, exchange.connect_seconds)
-        except Silent as error:
-            raise ConnectTimeout(error) from None
-        except Broken as error:
-            raise NotSent(error) from error.__cause__
-        if self._settings.tls:  # without a handshake, only the node's kernel has responded
-            note_response(exchange.node)
+        connection = Socket(exchange.node, self._settings.tls(), exchange.connect_seconds)
+        if self._settings.tls_files:  # without a handshake, only the node's kernel has responded
+            note_response(exchange.node, "")
         return connection
 
     def _exchange(self, exchange: Exchange) -> Response:
         if self._idle and not (self._idle.node == exchange.node and self._idle.is_idle()):
             self.close()
-        connection, self._idle = self._idle or self._connect(exchange), None
+        connection, self._idle, now = self._idle, None, time.monotonic()
+        if not connection or now - self._used > exchange.idle_seconds:
+            connection, now = self._greet(connection, exchange), time.monotonic()
+        self._used = now
         try:
             response = self._await_response(connection, exchange)
+            if response.status < 300:
+                note_response(exchange.node, connection.served_by)
             self._idle = None if response.closes else connection
             return response
         finally:
@@ -170,21 +190,23 @@ class BlockingTransport:
         silence: Silence | None = None
         unsent: bytes | memoryview = exchange.request
         left = exchange.seconds
-        deadline = time.monotonic() + left
+        deadline = self._used + left
         while True:
-            seconds = min(silence.seconds if silence else SILENCE_SECONDS, left)
+            seconds = silence.seconds if silence else SILENCE_SECONDS
+            seconds = seconds if seconds < left else left
             try:
                 if unsent:
                     count = connection.send(unsent[: 1 << 20], seconds)
                     unsent = memoryview(unsent)[count:] if count < len(unsent) else b""
-                elif response := reader.feed(connection.receive(seconds)):
+                if not unsent and (response := reader.feed(connection.receive(seconds))):
                     return response
                 silence = None
             except Silent:
                 self._check_interrupted()
                 if time.monotonic() >= deadline:
                     raise Interrupted("statement_timeout has passed") from None
-                silence = silence or Silence(exchange.node, self._settings)
+                connection.check_acknowledgments()
+                silence = silence or Silence(exchange.node, self._settings, connection.served_by)
                 silence.check()
             except Broken as error:
                 if not unsent:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from ._errors import Error, OperationalError, error_named
 from ._http import (
     CONNECT_SECONDS,
+    IDLE_SECONDS,
     PROBE_SECONDS,
     ConnectTimeout,
     Exchange,
@@ -18,11 +19,14 @@ from ._http import (
     T,
     request_for,
 )
-from ._probes import Choice, is_only_busy, note_response
+from ._probes import Choice, is_only_busy
 from ._url import Node, Settings
 
 _CHOICE_POLL_SECONDS = 0.01
 _CONNECT_SECONDS_MAX = 16.0
+_LOOKUP_SECONDS = 0.2  # after which the previous addresses are used
+# After a failure, the only address may lead to the silent node again, and to another at the next attempt.
+_QUICK_ATTEMPTS, _QUICK_CONNECT_SECONDS = 6, 0.4
 _LEADER_PROBE = "/db/query?redirect&timeout=100ms&q=SELECT+1"
 _choices: dict[object, Choice] = {}
 
@@ -46,6 +50,7 @@ class Patience:
     _pause = 0.0
     # It grows with each timeout. In a burst, abandoned handshakes would keep the nodes from finishing any.
     connect_seconds = CONNECT_SECONDS
+    failures = 0  # of connections, since the first that made the operation leave its node
     rejections = 0  # by a status that did not say whether the request had run
 
     def __init__(self, seconds: float) -> None:
@@ -108,9 +113,10 @@ class Cluster:
         self.settings = settings
         # A user has a default database.
         key = (settings.nodes, settings.database, settings.authorization, settings.tls_files)
-        self._choice = _choices.setdefault(key, Choice())
+        self._choice = _choices.setdefault(key, Choice(settings.nodes))
         self._node = self._choice.node
         self._failed: Node | None = None
+        self._idle_seconds = IDLE_SECONDS
 
     def send(
         self, method: str, target: str, body: bytes, headers: str, patience: Patience, reports_effects: bool = True
@@ -122,25 +128,28 @@ class Cluster:
         while True:
             node = self._node or (yield from self._choose())
             request = request_for(self.settings, node, method, target, body, headers)
+            is_quick = 0 < patience.failures <= _QUICK_ATTEMPTS and len(self._choice.nodes) == 1
+            connect_seconds = _QUICK_CONNECT_SECONDS if is_quick else patience.connect_seconds
             try:
                 response: Response = yield Exchange(
-                    node, request, self.settings.statement_timeout, patience.connect_seconds
+                    node, request, self.settings.statement_timeout, connect_seconds, self._idle_seconds
                 )
             except NotSent as error:
                 failures[node] = str(error)
-                if isinstance(error, ConnectTimeout):
+                if isinstance(error, ConnectTimeout) and not is_quick:
                     patience.connect_seconds = min(2 * patience.connect_seconds, _CONNECT_SECONDS_MAX)
                     if is_only_busy(node):
                         yield from patience.wait(f"{node}: {error}")
                         continue
+                patience.failures += 1
                 if isinstance(error.__cause__, ssl.SSLCertVerificationError):
                     untrusted[node] = _certificate_advice(error.__cause__)
             except Lost as error:
+                patience.failures += 1
                 self.leave()
                 raise Lost(f"{node}: {error}") from error
             else:
                 if response.status < 300:
-                    note_response(node)
                     return response
                 if not reports_effects and (response.status < 500 or response.status in (501, 503)):
                     response.headers = {**response.headers, "x-rqlite-effect": "none"}
@@ -150,7 +159,7 @@ class Cluster:
                     continue
             self.leave()
             summary = "; ".join(f"{where}: {why}" for where, why in failures.items())
-            if len(untrusted) == len(self.settings.nodes):
+            if len(untrusted) >= len(self._choice.nodes):
                 raise OperationalError("; ".join([summary, *sorted(set(untrusted.values()))]), "SQLITE_CANTOPEN")
             yield from patience.wait(summary)
 
@@ -174,7 +183,9 @@ class Cluster:
             return text
         raise _refusal(status, text)
 
-    def observe(self, term: int) -> None:
+    def observe(self, term: int, previous: int) -> None:
+        # A node without a copy responds to a greeting in the name of the leader, so a new term needs another.
+        self._idle_seconds = IDLE_SECONDS if term == previous or not previous else -1.0
         if self._node:
             self._choice.observe(self._node, term, self.settings)
 
@@ -203,8 +214,12 @@ class Cluster:
 
     def _choose_for_all(self) -> Steps[Node]:
         """The leader, or else the first node that responds, beginning after the one that has failed."""
-        nodes = self.settings.nodes
-        first = nodes.index(self._failed) + 1 if self._failed else 0
+        lookups = self._choice.resolve()
+        self._choice.choosing_until = deadline = time.monotonic() + _LOOKUP_SECONDS
+        while lookups and time.monotonic() < deadline:
+            yield _CHOICE_POLL_SECONDS / 5
+        nodes = self._choice.nodes
+        first = nodes.index(self._failed) + 1 if self._failed in nodes else 0
         others = [node for node in nodes[first:] + nodes[:first] if node != self._failed] or list(nodes)
         statuses: dict[Node, int] = {}
         for node in others if len(others) > 1 else ():

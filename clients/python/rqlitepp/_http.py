@@ -15,7 +15,7 @@ from ._url import Node, Settings
 CONNECT_SECONDS = 2.0
 SILENCE_SECONDS = 0.5  # of a node, after which the transport checks on another connection that it is alive
 PROBE_SECONDS = 1.0
-PROBE = b"GET /readyz?noleader HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n"
+IDLE_SECONDS = 2.0  # of a connection, after which it is greeted again before it gets a request
 _HEAD_MAX = 1 << 20
 _UNSPOOLED_BYTES_MAX = 1 << 20
 
@@ -42,6 +42,10 @@ class Exchange:
     request: bytes
     seconds: float  # may be infinite
     connect_seconds: float = CONNECT_SECONDS
+    idle_seconds: float = IDLE_SECONDS
+
+    def greeting_seconds(self, is_new: bool) -> float:
+        return min(self.connect_seconds, max(self.seconds, PROBE_SECONDS) if is_new else PROBE_SECONDS)
 
 
 @dataclass(slots=True)
@@ -51,6 +55,10 @@ class Response:
     body: bytes = b""
     closes: bool = False  # the connection cannot take another request
     spool: Spool | None = None  # has the rows, which the body then lacks
+
+    @property
+    def served_by(self) -> str:
+        return self.headers.get("x-rqlite-served-by", "")
 
 
 T = TypeVar("T")
@@ -66,6 +74,11 @@ def request_for(
     ).encode() + body
 
 
+def greeting_for(settings: Settings, node: Node) -> bytes:
+    """Its response shows that a connection works, and names the node at its other end."""
+    return request_for(settings, node, "POST", settings.prefix + "/db/query?level=none", b'["VALUES(0)"]')
+
+
 _host_of = functools.lru_cache(maxsize=64)(Node.__str__)
 
 
@@ -79,7 +92,10 @@ def _parse_head(head: bytes) -> tuple[int, dict[str, str]]:
     fields = [(name.lower(), value.strip()) for name, _, value in (line.partition(":") for line in lines)]
     if len({value for name, value in fields if name == "content-length"}) > 1:
         raise ValueError("two different lengths")
-    return int(first.split(" ")[1]), dict(fields)
+    headers = dict(fields)
+    if first.startswith("HTTP/1.0"):
+        headers.setdefault("connection", "close")
+    return int(first.split(" ")[1]), headers
 
 
 @functools.lru_cache(maxsize=16)
@@ -99,7 +115,7 @@ def _is_framed(headers: Mapping[str, str]) -> bool:
 
 
 def _asks_to_close(headers: Mapping[str, str]) -> bool:
-    return headers.get("connection", "").lower() == "close"
+    return "close" in map(str.strip, headers.get("connection", "").lower().split(","))
 
 
 class ResponseReader:

@@ -33,7 +33,8 @@ _TOKEN_RENEWAL_SECONDS, _RECORD_SECONDS = 60.0, 240.0
 _REPLAYED_CAUSES = ("failover", "disconnect")
 _REPEAT = "&repeat"  # marks a resend or a replay
 _BATCH_REFUSED = "Idempotency-Key only for one statement"  # as by Release 4
-_OWN_CONNECTION = "Keep-Alive: rqlite-session\r\n"  # the node rolls back when the socket closes
+# The node rolls back when the socket closes, unless a proxy has removed or changed one of the first two.
+_OWN_CONNECTION = "Keep-Alive: rqlite-session\r\nConnection: keep-alive, rqlite\r\nX-Rqlite-Hop: 1\r\n"
 
 
 def _body_of(elements: Sequence[bytes]) -> bytes:
@@ -245,8 +246,8 @@ class Session:
         target += "&level=" + ("linearizable" if self._transaction else self.settings.level)
         headers += _OWN_CONNECTION if self._transaction else ""
         reply = Reply((yield from self._cluster.send("POST", target, body, headers, patience)), self._request_number)
+        self._cluster.observe(reply.term, self._term)
         self._term, self._feature_version = reply.term, reply.feature_version
-        self._cluster.observe(reply.term)
         if reply.code == "OUTCOME_UNKNOWN" or reply.cause == "unavailable":
             self._cluster.leave()
         if reply.code == "OUTCOME_UNKNOWN":

@@ -9,14 +9,17 @@ import os
 import select
 import socket
 import ssl
+import sys
 import time
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
+from ._http import Lost, Response, ResponseReader
 from ._url import Node
 
 T = TypeVar("T")
 _RECEIVED_BYTES_MAX = 1 << 16  # more than a record, so TLS never buffers what a poll would miss
+_UNACKNOWLEDGED_MAX = 2  # retransmissions or keepalive probes in a row
 
 
 class Broken(Exception):
@@ -54,13 +57,29 @@ def _poll_of(descriptor: int, writes: bool) -> Callable[[float], object]:
 
 def addresses_of(node: Node) -> list[Any]:
     """Raises Broken. Only the resolver limits the time, because a slow lookup says nothing about the node."""
-    return _checked(socket.getaddrinfo, node.host, node.port, 0, socket.SOCK_STREAM)
+    return _checked(socket.getaddrinfo, node.address or node.host, node.port, 0, socket.SOCK_STREAM)
+
+
+def enable_keepalive(connection: socket.socket) -> None:
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for name in ("TCP_KEEPIDLE", "TCP_KEEPINTVL"):
+        if hasattr(socket, name):
+            connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), 1)
+
+
+def check_acknowledgments(connection: socket.socket) -> None:
+    """Raises Lost if packets get no acknowledgment. The kernel itself would continue for a quarter of an hour."""
+    if sys.platform == "linux" and connection.fileno() >= 0:
+        _, _, retransmissions, probes = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 4)
+        if max(retransmissions, probes) > _UNACKNOWLEDGED_MAX:
+            raise Lost("the connection does not respond")
 
 
 class Socket:
-    """All functions but close() and is_idle() raise Broken or Silent."""
+    """The constructor and the functions that take `seconds` raise Broken or Silent."""
 
     _socket: socket.socket
+    served_by = ""  # the node at its other end; empty: unknown
 
     def __init__(self, node: Node, tls: ssl.SSLContext | None, seconds: float, addresses: Sequence[Any] = ()) -> None:
         self.node = node
@@ -94,6 +113,18 @@ class Socket:
             _raise_unless_blocked(error)
         return self._retry(seconds, False, self._socket.recv, _RECEIVED_BYTES_MAX)
 
+    def ask(self, request: bytes, seconds: float) -> Response:
+        """For a short request. It also raises Lost."""
+        reader = ResponseReader()
+        while request:
+            request = request[self.send(request, seconds) :]
+        while not (response := reader.feed(self.receive(seconds))):
+            pass
+        return response
+
+    def check_acknowledgments(self) -> None:
+        check_acknowledgments(self._socket)
+
     def is_idle(self) -> bool:
         """A request on a connection that the node has closed would count as lost, and cost its transaction a replay."""
         return not self._poll_input(0)
@@ -109,7 +140,7 @@ class Socket:
         self._poll_input = _poll_of(self._socket.fileno(), writes=False)
         self._socket.setblocking(False)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        enable_keepalive(self._socket)
         try:
             _checked(self._socket.connect, address)
         except BlockingIOError:

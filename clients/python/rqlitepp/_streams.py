@@ -2,15 +2,26 @@
 
 import asyncio
 import contextlib
-import ipaddress
 import os
 import socket
 import ssl
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from ._http import PROBE_SECONDS, ConnectTimeout, Exchange, Interrupted, Lost, NotSent, Response, ResponseReader, Steps
-from ._probes import Silence, note_response
+from ._http import (
+    SILENCE_SECONDS,
+    ConnectTimeout,
+    Exchange,
+    Interrupted,
+    Lost,
+    NotSent,
+    Response,
+    ResponseReader,
+    Steps,
+    greeting_for,
+)
+from ._probes import Silence, is_address, note_response
+from ._socket import check_acknowledgments, enable_keepalive
 from ._url import Node, Settings
 
 T = TypeVar("T")
@@ -28,6 +39,8 @@ class StreamTransport:
         self._lock = asyncio.Lock()
         self._streams: Streams | None = None
         self._node: Node | None = None
+        self._served_by = ""  # the node at the other end of the streams; empty: unknown
+        self._used = 0.0  # when their latest exchange began
         self._process = os.getpid()
 
     async def run(self, steps: Steps[T], clean_up: Callable[[], Steps[None]]) -> T:
@@ -70,40 +83,70 @@ class StreamTransport:
             return value
 
     async def _exchange(self, exchange: Exchange) -> Response:
-        if not self._streams or self._node != exchange.node or _is_closed(self._streams):
+        if self._streams and (self._node != exchange.node or _is_closed(self._streams)):
             self.close()
-            try:
-                hosts = await _resolve(exchange.node)
-                async with asyncio.timeout(exchange.connect_seconds):
-                    self._streams, self._node = await self._connect(exchange.node, hosts), exchange.node
-            except TimeoutError:
-                raise ConnectTimeout("timed out") from None
-            except OSError as error:
-                raise NotSent(error) from error
-            if self._settings.tls:  # without a handshake, only the node's kernel has responded
-                note_response(exchange.node)
-        (incoming, outgoing), reader, now = self._streams, ResponseReader(), asyncio.get_running_loop().time
-        deadline, silence = now() + exchange.seconds, Silence(exchange.node, self._settings, PROBE_SECONDS)
+        streams, now = self._streams, asyncio.get_running_loop().time
+        if not streams or now() - self._used > exchange.idle_seconds:
+            streams = await self._greet(exchange)
+        (incoming, outgoing), reader, self._used = streams, ResponseReader(), now()
+        deadline, resumed = self._used + exchange.seconds, self._used
+        silence: Silence | None = None
         outgoing.write(exchange.request)
         while True:
+            seconds = silence.seconds if silence else SILENCE_SECONDS
             try:
-                async with asyncio.timeout(min(silence.seconds, deadline - now())):
+                async with asyncio.timeout_at(min(resumed + seconds, deadline)):
                     data = await incoming.read(1 << 16)
-            except TimeoutError:
-                if now() >= deadline:
+            except TimeoutError as error:
+                if error.errno:  # from the kernel
+                    raise Lost(error) from error
+                if (resumed := now()) >= deadline:
                     raise Interrupted("statement_timeout has passed") from None
+                if connection := outgoing.get_extra_info("socket"):
+                    check_acknowledgments(connection)
+                silence = silence or Silence(exchange.node, self._settings, self._served_by)
                 silence.check()
                 continue
             except OSError as error:
                 raise Lost(error) from error
-            silence.reset()
             if response := reader.feed(data):
+                if response.status < 300:
+                    note_response(exchange.node, self._served_by)
                 if response.closes:
                     self.close()
                 return response
+            silence, resumed = None, now()
+
+    async def _greet(self, exchange: Exchange) -> Streams:
+        """Returns a connection that works: the present one or a new one."""
+        reader, seconds = ResponseReader(), exchange.greeting_seconds(is_new=not self._streams)
+        try:
+            streams = self._streams or await self._open(exchange)
+            streams[1].write(greeting_for(self._settings, exchange.node))
+            async with asyncio.timeout(seconds):
+                while not (response := reader.feed(await streams[0].read(1 << 16))):
+                    pass
+            self._served_by = response.served_by
+            return await self._open(exchange) if response.closes or _is_closed(streams) else streams
+        except TimeoutError:
+            raise ConnectTimeout("timed out") from None
+        except (OSError, Lost) as error:
+            raise NotSent(error) from error
+
+    async def _open(self, exchange: Exchange) -> Streams:
+        self.close()
+        hosts = await _resolve(exchange.node)
+        async with asyncio.timeout(exchange.connect_seconds):
+            streams = await self._connect(exchange.node, hosts)
+        self._streams, self._node, self._served_by = streams, exchange.node, ""
+        if connection := streams[1].get_extra_info("socket"):
+            enable_keepalive(connection)
+        if self._settings.tls_files:  # without a handshake, only the node's kernel has responded
+            note_response(exchange.node, "")
+        return streams
 
     async def _connect(self, node: Node, hosts: list[str]) -> Streams:
-        tls = self._settings.tls
+        tls = self._settings.tls()
         options: dict[str, Any] = {"ssl": tls, "server_hostname": node.host} if tls else {}
         for host in hosts[:-1]:
             try:
@@ -117,8 +160,8 @@ class StreamTransport:
 
 async def _resolve(node: Node) -> list[str]:
     """Only the resolver limits the time, because a slow lookup says nothing about the node."""
-    with contextlib.suppress(ValueError):
-        return [str(ipaddress.ip_address(node.host))]
+    if node.address or is_address(node.host):
+        return [node.address or node.host]
     found = await asyncio.get_running_loop().getaddrinfo(node.host, node.port, type=socket.SOCK_STREAM)
     return [str(address[0]) for *_, address in found]
 

@@ -1,7 +1,6 @@
 """rqlite://[USER:PASSWORD@]HOST[:PORT],.../[DATABASE][?OPTION=VALUE&...], or rqlites:// for TLS."""
 
 import base64
-import functools
 import math
 import re
 import ssl
@@ -11,6 +10,7 @@ from typing import NamedTuple
 from urllib.parse import parse_qsl, quote, unquote
 
 from ._errors import InterfaceError
+from ._tls import context_for
 
 _URL = re.compile(r"(rqlites?)://(?:([^/?#]*)@)?([^/?#@]+)(?:/([^/?#@]*)/?)?(?:\?([^#]*))?", re.IGNORECASE)
 _HOST = re.compile(r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?", re.ASCII)
@@ -30,6 +30,7 @@ _MALFORMED = (
 class Node(NamedTuple):
     host: str
     port: int
+    address: str = ""  # one of several that the host has
 
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
@@ -40,8 +41,7 @@ class Settings:
     nodes: tuple[Node, ...]
     database: str  # percent-encoded; empty: the user's default database
     authorization: str = field(repr=False)  # a header line, or empty
-    tls: ssl.SSLContext | None
-    tls_files: tuple[str | None, ...]  # equal for equivalent contexts; empty without TLS
+    tls_files: tuple[str | None, ...]  # ca, cert and key; empty without TLS
     failover_timeout: float
     statement_timeout: float  # may be infinite
     level: str
@@ -51,6 +51,10 @@ class Settings:
     foreign_keys_after_script: str
     defer_rowid_error: bool
     edition: int | None  # that the database must have
+
+    def tls(self) -> ssl.SSLContext | None:
+        """For a new connection."""
+        return context_for(*self.tls_files) if self.tls_files else None
 
     @property
     def prefix(self) -> str:
@@ -108,13 +112,16 @@ def _settings(match: re.Match[str], overrides: Mapping[str, object]) -> Settings
         raise InterfaceError(
             "ca, cert and key need TLS, which rqlites:// enables, or the option tls in SQLAlchemy and Django"
         )
+    if files[2] and not files[1]:
+        raise InterfaceError("key needs cert")
+    if uses_tls:
+        context_for(*files)
     user, _, password = credentials.partition(":")
     login = base64.b64encode(f"{unquote(user)}:{unquote(password)}".encode()).decode()
     return Settings(
         nodes=tuple(dict.fromkeys(_node(text.strip()) for text in hosts.split(","))),
         database=quote(unquote(database), safe=""),
         authorization=f"Authorization: Basic {login}\r\n" if credentials else "",
-        tls=_tls_context(*files) if uses_tls else None,
         tls_files=tuple(files) if uses_tls else (),
         failover_timeout=_seconds("failover_timeout", options.get("failover_timeout", "30")),
         statement_timeout=_seconds("statement_timeout", options.get("statement_timeout", "0")) or math.inf,
@@ -146,23 +153,3 @@ def _switch(name: str, text: str) -> bool:
     if text.lower() not in _SWITCHES:
         raise InterfaceError(f"{name} must be on or off")
     return _SWITCHES[text.lower()]
-
-
-def _tls_context(ca: str | None, cert: str | None, key: str | None) -> ssl.SSLContext:
-    if key and not cert:
-        raise InterfaceError("key needs cert")
-    if not ca and not cert:
-        return _system_tls_context()
-    try:
-        context = ssl.create_default_context(cafile=ca)
-        if cert:
-            context.load_cert_chain(cert, key)
-    except OSError as error:
-        raise InterfaceError(f"cannot load {', '.join(filter(None, (ca, cert, key)))}: {error}") from error
-    return context
-
-
-@functools.cache
-def _system_tls_context() -> ssl.SSLContext:
-    """Loading the system's authorities takes much longer than connecting."""
-    return ssl.create_default_context()

@@ -144,7 +144,7 @@ class DatabaseClient(BaseDatabaseClient):
             "-H": first.host,
             "-p": first.port,
             "-a": ",".join(map(str, others)),
-            "-s": parsed.tls and "https",
+            "-s": parsed.tls_files and "https",
             "-c": options.get("ca"),
             "-u": settings["USER"],
             "--database": settings["NAME"],
