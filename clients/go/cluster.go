@@ -11,6 +11,7 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -18,8 +19,20 @@ const (
 	connectTime = 2 * time.Second
 	silenceTime = 500 * time.Millisecond // of a node, after which another connection checks that it is alive
 	probeTime   = time.Second
+	idleTime    = 2 * time.Second // of a connection, after which it is greeted again before it gets a request
 	pauseMax    = 250 * time.Millisecond
+
+	// After a failure, the only address may lead to the silent node again, and to another at the next attempt.
+	quickAttempts, quickConnectTime = 6, 400 * time.Millisecond
+
+	// A pool has no limit by default, and a node closes the oldest of too many simultaneous TLS handshakes.
+	connectingMax = 64
+
+	// Its response shows that a connection works, and names the node at its other end.
+	greeting = "/db/query?level=none&q=VALUES(0)"
 )
+
+var connecting sync.Map // a semaphore for each node
 
 // patience is the time that one operation may spend on failures. It begins with the first of them.
 type patience struct {
@@ -29,6 +42,7 @@ type patience struct {
 	pause    time.Duration
 
 	node       string // of the latest attempt
+	failures   int    // of connections, since the first that made the operation leave its node
 	rejections int    // by a status that did not say whether the request had run
 }
 
@@ -61,15 +75,13 @@ func (p *patience) wait(failure string) error {
 type cluster struct {
 	*settings
 	*choice
-	probes        *http.Transport
-	authorization string // empty without a user
+	authorization string // a header line; empty without a user
 }
 
 func newCluster(s *settings) *cluster {
-	c := &cluster{settings: s, choice: choiceFor(s),
-		probes: &http.Transport{TLSClientConfig: s.tls, DisableKeepAlives: true}}
+	c := &cluster{settings: s, choice: choiceFor(s)}
 	if password, _ := s.user.Password(); s.user != nil {
-		c.authorization = "Basic " + base64.StdEncoding.EncodeToString([]byte(s.user.Username()+":"+password))
+		c.authorization = "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(s.user.Username()+":"+password)) + "\r\n"
 	}
 	return c
 }
@@ -80,6 +92,7 @@ type response struct {
 	effect string
 	body   *content
 
+	servedBy   string
 	asksToWait bool
 }
 
@@ -91,34 +104,44 @@ func (r *response) isOverload() bool {
 // send returns the body of a successful response. After any error but a lostError, the request has not run, unless
 // p has ended in doubt.
 func (c *cluster) send(p *patience, over *link, target string, body []byte, key string) (*content, error) {
-	failures, untrusted := map[string]string{}, map[string]bool{}
+	var failures map[string]string
+	var untrusted map[string]bool
 	for isOverloaded := false; ; {
 		if !isOverloaded {
 			p.node = c.choose(p.ctx, over)
 		}
 		node := p.node
-		response, err := c.post(p.ctx, over, node, target, body, key)
+		limit := connectTime
+		if p.failures > 0 && p.failures <= quickAttempts && len(c.candidates()) == 1 {
+			limit = quickConnectTime
+		}
+		response, err := c.post(p.ctx, limit, over, node, target, body, key)
 		if err == nil && response.status == http.StatusOK {
-			c.responded(node)
 			return response.body, nil
 		}
+		isOnlyBusy := limit == connectTime && errors.Is(err, context.DeadlineExceeded) && c.isOnlyBusy(node, anyNode)
 		if isOverloaded = response.isOverload(); err == nil {
 			err = response.failure(p)
+		} else if !isOnlyBusy {
+			p.failures++
 		}
 		if _, refused := err.(*Error); refused {
 			return nil, err
 		}
-		if p.ctx.Err() == nil && !isOverloaded && !(errors.Is(err, context.DeadlineExceeded) && c.isOnlyBusy(node)) {
+		if p.ctx.Err() == nil && !isOverloaded && !isOnlyBusy {
 			c.leave(node, over)
 		}
 		if isLost(err) {
 			return nil, lostError(node + ": " + err.Error())
 		}
+		if failures == nil {
+			failures, untrusted = map[string]string{}, map[string]bool{}
+		}
 		failures[node] = err.Error()
 		if advice := certificateAdvice(err); advice != "" {
 			failures[node], untrusted[node] = err.Error()+" ("+advice+")", true
 		}
-		if len(untrusted) == len(c.nodes) {
+		if len(untrusted) >= len(c.candidates()) {
 			return nil, newError(nameUnavailable, summary(failures))
 		}
 		if err := p.wait(summary(failures)); err != nil {
@@ -215,10 +238,11 @@ func (c *cluster) chooseForAll(ctx context.Context) string {
 	if best != "" { // by another connection, while this one waited
 		return best
 	}
-	others := c.nodes
-	for i, node := range c.nodes {
-		if node == failed && len(c.nodes) > 1 {
-			others = append(append([]string{}, c.nodes[i+1:]...), c.nodes[:i]...)
+	nodes := c.resolve()
+	others := nodes
+	for i, node := range nodes {
+		if node == failed && len(nodes) > 1 {
+			others = append(append([]string{}, nodes[i+1:]...), nodes[:i]...)
 		}
 	}
 	best, bestStatus := others[0], 1000
@@ -235,68 +259,116 @@ func (c *cluster) chooseForAll(ctx context.Context) string {
 }
 
 func (c *cluster) probe(ctx context.Context, node, target string) (status int, err error) {
+	var own link
+	defer own.close()
+	response, err := c.get(ctx, &own, node, target)
+	if response.status == http.StatusOK && response.effect != "" { // the body has an error
+		return http.StatusServiceUnavailable, err
+	}
+	return response.status, err
+}
+
+// get opens the link if it is closed, and takes at most probeTime.
+func (c *cluster) get(ctx context.Context, over *link, node, target string) (response, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	scheme := "http://"
-	if c.tls != nil {
-		scheme = "https://"
+	return c.getUntil(ctx, over, node, target)
+}
+
+func (c *cluster) getUntil(ctx context.Context, over *link, node, target string) (response, error) {
+	if over.node == "" {
+		if err := over.connect(ctx, node, c.settings); err != nil {
+			return response{}, err
+		}
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+node+target, nil)
-	if err != nil {
-		return 0, err
+	over.usesHeaders = true
+	response, err := over.exchange(ctx, append(c.appendHead(nil, "GET ", node, target), "\r\n"...), ctx.Err)
+	over.usesHeaders = false
+	return response, err
+}
+
+// greet leaves a link that works: the present one or a new one.
+func (c *cluster) greet(ctx context.Context, limit time.Duration, over *link, node string) error {
+	if over.leadsTo(node) {
+		limit = probeTime
+	} else {
+		over.close()
 	}
-	if c.authorization != "" {
-		request.Header.Set("Authorization", c.authorization)
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	if over.node == "" {
+		slots, _ := connecting.LoadOrStore(node, make(chan struct{}, connectingMax))
+		select {
+		case slots.(chan struct{}) <- struct{}{}:
+			defer func() { <-slots.(chan struct{}) }()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
-	response, err := c.probes.RoundTrip(request)
-	if err != nil {
-		return 0, err
+	response, err := c.getUntil(ctx, over, node, c.prefix+greeting)
+	if err == nil && !over.leadsTo(node) {
+		return over.connect(ctx, node, c.settings)
 	}
-	response.Body.Close()
-	if response.StatusCode == http.StatusOK && response.Header.Get("X-Rqlite-Effect") != "" { // the body has an error
-		return http.StatusServiceUnavailable, nil
-	}
-	return response.StatusCode, nil
+	over.servedBy = response.servedBy
+	return err
+}
+
+func (c *cluster) appendHead(request []byte, method, node, target string) []byte {
+	host, _, _ := strings.Cut(node, addressSeparator)
+	request = append(append(append(request, method...), target...), " HTTP/1.1\r\nHost: "...)
+	return append(append(append(request, host...), "\r\n"...), c.authorization...)
 }
 
 func (c *cluster) appendRequest(request []byte, node, target string, body []byte, key string) []byte {
+	request = c.appendHead(request, "POST ", node, target)
 	add := func(parts ...string) {
 		for _, part := range parts {
 			request = append(request, part...)
 		}
 	}
-	add("POST ", target, " HTTP/1.1\r\nHost: ", node, "\r\n")
-	if c.authorization != "" {
-		add("Authorization: ", c.authorization, "\r\n")
-	}
-	if key != "" {
+	if key != "" { // so it is outside of a transaction
 		add("Idempotency-Key: ", key, "\r\n")
+	} else { // the node rolls back when the socket closes, unless a proxy has removed or changed one of the first two
+		add("Keep-Alive: rqlite-session\r\nConnection: keep-alive, rqlite\r\nX-Rqlite-Hop: 1\r\n")
 	}
-	add("Keep-Alive: rqlite-session\r\n") // the node rolls back when the socket closes
 	add("Content-Type: application/json\r\nContent-Length: ", strconv.Itoa(len(body)), "\r\n\r\n")
 	return append(request, body...)
 }
 
-// post waits for as long as the node is alive.
-func (c *cluster) post(ctx context.Context, over *link, node, target string, body []byte, key string) (response, error) {
-	if err := over.connect(ctx, node, c.tls); err != nil {
+// post waits for as long as the connection and its node are alive. The limit is for opening a connection.
+func (c *cluster) post(ctx context.Context, limit time.Duration, over *link, node, target string, body []byte,
+	key string) (response, error) {
+	if err := ctx.Err(); err != nil {
 		return response{}, err
 	}
+	since := time.Now()
+	if since.Sub(over.used) > idleTime || !over.leadsTo(node) {
+		if err := c.greet(ctx, limit, over, node); err != nil {
+			return response{}, err
+		}
+		since, over.responded = time.Now(), c.latestResponse(node, over.servedBy)
+	}
+	over.used = since
+	responded := over.responded
 	request := c.appendRequest(over.buffer[:0], node, target, body, key)
 	var probe *sharedProbe
-	since := time.Now()
 	response, err := over.exchange(ctx, request, func() error {
 		if probe != nil && probe.isSilent.Load() {
 			return errors.New("the node does not respond")
 		}
 		if (probe == nil || probe.isAlive.Load()) && time.Since(since) >= silenceTime {
-			probe = c.recentProbe(node)
+			if isUnacknowledged(over.socket.TCPConn) {
+				return errors.New("the connection does not respond")
+			}
+			probe = c.recentProbe(node, over.servedBy)
 			since = probe.begun
 		}
 		return ctx.Err()
 	})
 	if err != nil {
 		err = lostError(err.Error())
+	} else if response.status == http.StatusOK {
+		responded.Store(int64(time.Since(started)))
 	}
 	return response, err
 }

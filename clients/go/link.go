@@ -7,7 +7,9 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"sync"
+	"strings"
+	"sync/atomic"
+	"time"
 )
 
 // link is the HTTP connection of one session. Its goroutine writes and reads the socket itself: net/http's client hands
@@ -19,38 +21,35 @@ type link struct {
 	reader *bufio.Reader
 	buffer []byte // for a request, and then for copying the body of its response
 	pinned bool   // a transaction uses it, so only its own failure moves it to another node
+
+	servedBy    string        // the node at its other end; empty: unknown
+	used        time.Time     // when its latest statement began
+	responded   *atomic.Int64 // shared by the links to that node
+	usesHeaders bool          // of a successful response, too
 }
 
-// A pool has no limit by default, and a node closes the oldest of too many simultaneous TLS handshakes.
-const connectingMax = 64
+// leadsTo also checks that the node has not closed the connection.
+func (l *link) leadsTo(node string) bool { return l.node == node && l.socket.transport.isIdle() }
 
-var connecting sync.Map // a semaphore for each node
-
-// connect keeps the present connection if it leads to this node, and the node has not closed it.
-func (l *link) connect(ctx context.Context, node string, config *tls.Config) error {
-	if err := ctx.Err(); err != nil || l.node == node && l.socket.transport.isIdle() {
-		return err
-	}
+func (l *link) connect(ctx context.Context, node string, s *settings) error {
 	l.close()
-	ctx, cancel := context.WithTimeout(ctx, connectTime)
-	defer cancel()
-	slots, _ := connecting.LoadOrStore(node, make(chan struct{}, connectingMax))
-	select {
-	case slots.(chan struct{}) <- struct{}{}:
-		defer func() { <-slots.(chan struct{}) }()
-	case <-ctx.Done():
-		return ctx.Err()
+	listed, address, isResolved := strings.Cut(node, addressSeparator)
+	host, port, _ := net.SplitHostPort(listed)
+	if !isResolved {
+		address = host
 	}
-	dialed, err := new(net.Dialer).DialContext(ctx, "tcp", node)
+	dialed, err := (&net.Dialer{KeepAlive: time.Second}).DialContext(ctx, "tcp", net.JoinHostPort(address, port))
 	if err != nil {
 		return err
 	}
 	socket := dialed.(*net.TCPConn)
+	setKeepaliveInterval(socket)
 	l.node, l.socket = node, &watchedSocket{TCPConn: socket, transport: newTransport(socket), check: ctx.Err, canceled: ctx.Err}
 	l.stream = l.socket
-	if config != nil {
+	if s.usesTLS {
+		config, _ := s.tlsFiles.config() // parseURL has loaded them
 		config = config.Clone()
-		config.ServerName, _, _ = net.SplitHostPort(node)
+		config.ServerName = host
 		secure := tls.Client(l.socket, config)
 		if err := secure.Handshake(); err != nil {
 			l.close()
@@ -81,7 +80,7 @@ func (l *link) receive() (r response, closes bool, err error) {
 		return response{}, true, err
 	}
 	arrived, _ := l.reader.Peek(l.reader.Buffered())
-	if headBytes, bodyBytes, isUsual := parseUsualHead(arrived); isUsual {
+	if headBytes, bodyBytes, isUsual := parseUsualHead(arrived); isUsual && !l.usesHeaders {
 		_, _ = l.reader.Discard(headBytes)
 		body, err := l.readBody(io.LimitReader(l.reader, int64(bodyBytes)), bodyBytes)
 		return response{status: http.StatusOK, body: body}, false, err
@@ -91,7 +90,7 @@ func (l *link) receive() (r response, closes bool, err error) {
 		return response{}, true, err
 	}
 	body, err := l.readBody(head.Body, 0)
-	return response{status: head.StatusCode, body: body,
+	return response{status: head.StatusCode, body: body, servedBy: head.Header.Get("X-Rqlite-Served-By"),
 		cause: head.Header.Get("X-Rqlite-Cause"), effect: head.Header.Get("X-Rqlite-Effect"),
 		asksToWait: head.Header.Get("X-Rqlite-Overloaded") == "true" || head.Header.Get("Retry-After") != ""}, head.Close, err
 }

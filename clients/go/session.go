@@ -194,6 +194,9 @@ func (s *session) requestInAnyEdition(p *patience, body []byte, token, query, ke
 	}
 	s.observe(p.node, r.term)
 	s.link.pinned = s.tx != nil && s.link.node != ""
+	if r.term != s.term && s.term != 0 { // a node without a copy responds to a greeting in the name of the leader
+		s.link.used = time.Time{}
+	}
 	if s.term = r.term; r.Code == OutcomeUnknown || r.cause == "unavailable" {
 		s.leave(p.node, &s.link)
 	}

@@ -1,13 +1,10 @@
 package rqlitepp
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -28,8 +25,8 @@ type settings struct {
 	nodes            []string // HOST:PORT
 	prefix           string   // of every path; it selects the database
 	user             *url.Userinfo
-	tls              *tls.Config // nil: plain HTTP
-	tlsFiles         string      // equal for equivalent configurations; empty without TLS
+	usesTLS          bool
+	tlsFiles         tlsFiles
 	failoverTimeout  time.Duration
 	statementTimeout time.Duration // 0: none
 	level            string
@@ -100,8 +97,8 @@ func parseSettings(text string) (*settings, error) {
 	ca, cert, key := options.Get("ca"), options.Get("cert"), options.Get("key")
 	var err error
 	if match[1] != "" {
-		s.tlsFiles = fmt.Sprintf("%q %q %q", ca, cert, key)
-		s.tls, err = loadTLS(ca, cert, key)
+		s.usesTLS, s.tlsFiles = true, tlsFiles{ca, cert, key}
+		_, err = s.tlsFiles.config()
 	} else if ca+cert+key != "" {
 		err = errors.New("ca, cert and key need TLS, which rqlites:// enables")
 	}
@@ -176,32 +173,4 @@ func parseDuration(name, text string) (time.Duration, error) {
 		}
 	}
 	return 0, fmt.Errorf("%s must be a number of seconds, or a duration such as 500ms, 30s or 5m", name)
-}
-
-func loadTLS(ca, cert, key string) (*tls.Config, error) {
-	config := &tls.Config{MinVersion: tls.VersionTLS12}
-	if ca != "" {
-		pem, err := os.ReadFile(ca)
-		if err != nil {
-			return nil, fmt.Errorf("cannot load %s: %w", ca, err)
-		}
-		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("cannot load %s: it has no certificate in PEM format", ca)
-		}
-	}
-	if cert == "" {
-		if key != "" {
-			return nil, errors.New("key needs cert")
-		}
-		return config, nil
-	}
-	if key == "" {
-		key = cert
-	}
-	pair, err := tls.LoadX509KeyPair(cert, key)
-	if err != nil {
-		return nil, fmt.Errorf("cannot load %s with %s: %w", cert, key, err)
-	}
-	config.Certificates = []tls.Certificate{pair}
-	return config, nil
 }
