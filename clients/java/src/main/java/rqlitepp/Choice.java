@@ -1,5 +1,6 @@
 package rqlitepp;
 
+import java.net.UnknownHostException;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
@@ -18,8 +19,12 @@ final class Choice {
     /** The result of the connection that is choosing a node now; null: none is. */
     final AtomicReference<CompletableFuture<String>> choosing = new AtomicReference<>();
 
-    /** The time of each node's latest successful response. */
-    private final Map<String, Long> responses = new ConcurrentHashMap<>();
+    /** The time of the latest successful response from each address and node behind it. */
+    private final Map<String, Map<String, Long>> responses = new ConcurrentHashMap<>();
+    private final List<String> listed;
+    /** The nodes of each listed host that was resolved. */
+    private final Map<String, List<String>> resolved = new ConcurrentHashMap<>();
+    private volatile List<String> nodes;
     private String node;
     private boolean isLeader;
     private long latestTerm;
@@ -27,20 +32,53 @@ final class Choice {
     private int searches;
     private long lastSearch;
 
+    private Choice(List<String> listed) {
+        this.listed = listed;
+        nodes = listed;
+    }
+
     static Choice of(Settings settings) {
         // A user has a default database.
         List<Object> key = Arrays.asList(settings.urlWithoutSecrets, settings.user, settings.tls);
-        return ALL.computeIfAbsent(key, unused -> new Choice());
+        return ALL.computeIfAbsent(key, unused -> new Choice(settings.nodes));
     }
 
-    void responded(String address) {
-        responses.put(address, System.nanoTime());
+    /** It has a node for each address of a listed host that has several. */
+    List<String> nodes() {
+        return nodes;
     }
 
-    /** Explains a slow handshake or probe. If all connections left the node, they would overload the next. */
-    boolean isOnlyBusy(String address) {
-        Long latest = responses.get(address);
-        return latest != null && System.nanoTime() - latest < RECENT_NANOS;
+    /** Updates the nodes in the background. */
+    CompletableFuture<Void> resolve() {
+        return CompletableFuture.allOf(listed.stream()
+                .map(host -> CompletableFuture.runAsync(() -> lookUp(host), Links.BACKGROUND))
+                .toArray(CompletableFuture<?>[]::new));
+    }
+
+    private void lookUp(String host) {
+        try {
+            resolved.put(host, Address.of(host).resolve());
+        } catch (UnknownHostException e) {
+            return; // the previous addresses stay
+        }
+        synchronized (this) {
+            nodes = listed.stream().flatMap(one -> resolved.getOrDefault(one, List.of(one)).stream()).toList();
+        }
+    }
+
+    void responded(Link link) {
+        responses.computeIfAbsent(link.address, unused -> new ConcurrentHashMap<>())
+                .put(link.servedBy, System.nanoTime());
+    }
+
+    /**
+     * Explains a slow handshake or probe. If all connections left the node, they would overload the next.
+     * A null servedBy means any node behind the address.
+     */
+    boolean isOnlyBusy(String address, String servedBy) {
+        return responses.getOrDefault(address, Map.of()).entrySet().stream().anyMatch(latest ->
+                (servedBy == null || servedBy.equals(latest.getKey()))
+                        && System.nanoTime() - latest.getValue() < RECENT_NANOS);
     }
 
     /** Null: a new connection has to search. */

@@ -20,7 +20,6 @@ import java.util.Objects;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import javax.net.ssl.SSLException;
 import javax.net.ssl.SSLHandshakeException;
@@ -28,34 +27,38 @@ import javax.net.ssl.SSLHandshakeException;
 /** Sends a request to some node of the list, until one has taken it. It belongs to one session. */
 final class Cluster {
     /** Of a node, after which another connection checks that it is alive. */
-    private static final long SILENCE_MILLIS = 500;
-    private static final long PROBE_MILLIS = 1000;
+    static final long SILENCE_MILLIS = 500;
+    static final long PROBE_MILLIS = 1000;
+    /** Of a link, after which it is greeted again before it gets a request. */
+    static final long IDLE_MILLIS = 2000;
+
+    private static final long CONNECT_MILLIS = 2000;
+    /** After a failure, the only address may lead to the silent node again, and to another at the next attempt. */
+    private static final int QUICK_ATTEMPTS = 6;
+    private static final long QUICK_CONNECT_MILLIS = 400;
+    /** After it, the previous addresses are used. */
+    private static final long LOOKUP_MILLIS = 200;
+    /** The node rolls back when the socket closes, unless a proxy has removed or changed one of the first two. */
+    private static final String OWN_CONNECTION =
+            "Keep-Alive: rqlite-session\r\nConnection: keep-alive, rqlite\r\nX-Rqlite-Hop: 1\r\n";
     private static final String LEADER_PROBE = "/db/query?redirect&timeout=100ms&q=SELECT+1";
     /** A leader that was replaced without noticing it would still serve a weak read. */
     private static final String LEADER_CHECK = "/db/query?redirect&level=linearizable&q=SELECT+1";
     private static final int NO_RESPONSE = 1000;
     private static final int REFUSED = 999;
 
-    /** By links and node. All connections that wait for the node share it, and none of them can cancel it. */
-    private static final Map<List<Object>, Probe> LATEST_PROBES = new ConcurrentHashMap<>();
+    final Settings settings;
+    final Links links;
 
-    private final Settings settings;
-    private final Links links;
     private final Choice choice;
     private String node;
     private String failed;
     /** That of the latest request, until {@link #release}. */
     private Link link;
 
-    private record Probe(long begun, CompletableFuture<Integer> status) {
-        long millisUntilNext() {
-            return SILENCE_MILLIS - TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - begun);
-        }
-    }
-
     Cluster(Settings settings) throws SQLException {
         this.settings = settings;
-        links = Links.of(settings.tls);
+        links = Links.of(settings);
         choice = Choice.of(settings);
         node = choice.node();
         for (String address : settings.nodes) {
@@ -72,36 +75,42 @@ final class Cluster {
         Set<String> untrusted = new HashSet<>();
         byte[] content = body.getBytes(UTF_8);
         String headers = "Content-Type: application/json\r\nContent-Length: " + content.length + "\r\n"
-                + "Keep-Alive: rqlite-session\r\n" // the node rolls back when the socket closes
-                + (key == null ? "" : "Idempotency-Key: " + key + "\r\n");
+                + (key == null ? OWN_CONNECTION : "Idempotency-Key: " + key + "\r\n"); // no transaction has a key
         while (true) {
             if (deadline.isInterrupted()) {
                 deadline.waitAfter("the statement has not completed");
             }
             String chosen = choose(deadline);
-            Link.Watch watch = new NodeWatch(deadline, chosen);
+            boolean isQuick = deadline.failures > 0 && deadline.failures <= QUICK_ATTEMPTS
+                    && choice.nodes().size() == 1;
             boolean mayHaveArrived = false;
             boolean stays;
             try {
-                Link own = take(chosen, watch);
+                Link own = take(chosen, deadline, isQuick ? QUICK_CONNECT_MILLIS : CONNECT_MILLIS);
+                Link.Watch watch = new NodeWatch(deadline, own);
                 mayHaveArrived = true;
                 Response response = exchange(own, head("POST", chosen, target, headers), content, watch);
                 link = response.keepsAlive ? own : null;
                 if (response.status == 200) {
-                    choice.responded(chosen);
+                    choice.responded(own);
                     return response.body;
                 }
                 failures.put(chosen, whyNotTaken(deadline, response));
                 stays = response.status == 503 && response.asksToWait; // it works, but has no room for the request
             } catch (IOException e) {
+                stays = deadline.isInterrupted()
+                        || e instanceof SocketTimeoutException && !isQuick && choice.isOnlyBusy(chosen, null);
+                if (!stays) {
+                    deadline.failures++;
+                    links.closeIdle(chosen);
+                }
                 // With TLS 1.3, a node's refusal of the client's certificate arrives after the request was sent.
                 if (mayHaveArrived && !(e instanceof SSLHandshakeException)) {
                     throw deadline.isInterrupted() ? Failure.lost("no response yet") : lose(describe(e));
                 }
-                stays = deadline.isInterrupted() || e instanceof SocketTimeoutException && choice.isOnlyBusy(chosen);
                 Throwable certificate = causeOf(e, CertificateException.class);
                 failures.put(chosen, Objects.requireNonNullElse(certificate, e).toString());
-                if (certificate != null && untrusted.add(chosen) && untrusted.size() == settings.nodes.size()) {
+                if (certificate != null && untrusted.add(chosen) && untrusted.size() >= choice.nodes().size()) {
                     throw Failure.named(Failure.UNAVAILABLE, failures + "; " + remedyFor(certificate));
                 }
             }
@@ -112,20 +121,73 @@ final class Cluster {
         }
     }
 
-    /** The caller becomes the owner of the link. */
-    private Link take(String address, Link.Watch watch) throws IOException {
+    /** Returns a link that works, and the caller becomes its owner. Throws SocketTimeoutException after the limit. */
+    private Link take(String address, Deadline deadline, long connectMillis) throws IOException {
         if (link != null && !link.address.equals(address)) {
             release();
         }
         Link own = link;
         link = null;
-        if (own != null && own.isIdle()) {
-            return own;
-        }
-        if (own != null) {
+        if (own != null && !own.isIdle()) {
             own.close();
+            own = null;
         }
-        return links.take(address, watch);
+        own = own == null ? links.take(address) : own;
+        long now = System.nanoTime();
+        if (own == null || own.needsGreeting
+                || now - own.used > TimeUnit.MILLISECONDS.toNanos(IDLE_MILLIS)) {
+            Link.Watch limit = within(own == null ? connectMillis : PROBE_MILLIS);
+            Link.Watch watch = silentMillis -> {
+                checkInterrupted(deadline);
+                limit.check(silentMillis);
+            };
+            own = own == null ? links.connect(address, watch) : own;
+            if (!greet(own, watch).keepsAlive || !own.isIdle()) {
+                own.close();
+                own = links.connect(address, watch);
+            }
+        }
+        own.used = now;
+        own.needsGreeting = false;
+        return own;
+    }
+
+    /** It ends only a wait, because a new JVM can itself take longer for its first handshake. */
+    static Link.Watch within(long millis) {
+        long begun = System.nanoTime();
+        return silentMillis -> {
+            if (silentMillis > 0 && System.nanoTime() - begun > TimeUnit.MILLISECONDS.toNanos(millis)) {
+                throw new SocketTimeoutException("no connection within " + millis + " ms");
+            }
+        };
+    }
+
+    private static void checkInterrupted(Deadline deadline) throws InterruptedIOException {
+        if (deadline.isInterrupted()) {
+            throw new InterruptedIOException("no response yet");
+        }
+    }
+
+    /** The response shows that the link works, and names the node at its other end. */
+    Response greet(Link own, Link.Watch watch) throws IOException {
+        Response response = get(own, settings.prefix + "/db/query?level=none&q=VALUES(0)", watch);
+        own.servedBy = response.servedBy;
+        return response;
+    }
+
+    /** As {@link #exchange}, but it discards the body. Any thread may call it. */
+    Response get(Link own, String target, Link.Watch watch) throws IOException {
+        try (Response response = exchange(own, head("GET", own.address, target, ""), new byte[0], watch)) {
+            return response;
+        }
+    }
+
+    /** A node without a copy responds to a greeting in the name of the leader, so a new term needs another. */
+    void noteTerm(long term) {
+        if (link != null) {
+            link.needsGreeting = term != link.term && link.term != 0;
+            link.term = term;
+        }
     }
 
     /** Lets other sessions use the socket. They may close it, which would roll back a transaction that it carries. */
@@ -138,7 +200,8 @@ final class Cluster {
 
     private byte[] head(String method, String address, String target, String headers) {
         String defaultPort = settings.tls == null ? ":80" : ":443";
-        String host = address.endsWith(defaultPort) ? address.substring(0, address.lastIndexOf(':')) : address;
+        String listed = Address.listedOf(address);
+        String host = listed.endsWith(defaultPort) ? listed.substring(0, listed.lastIndexOf(':')) : listed;
         String login = settings.authorization.isEmpty() ? "" : "Authorization: " + settings.authorization + "\r\n";
         return (method + " " + target + " HTTP/1.1\r\nHost: " + host + "\r\nUser-Agent: rqlitepp-jdbc\r\n" + login
                 + headers + "\r\n").getBytes(UTF_8);
@@ -185,41 +248,35 @@ final class Cluster {
                 ? "use a host name that the node's certificate lists" : "the option ca names a certificate authority";
     }
 
-    /** Lets one request wait for as long as its node is alive. */
+    /** Lets one request wait for as long as its link and its node are alive. */
     private final class NodeWatch implements Link.Watch {
         private final Deadline deadline;
-        private final String address;
+        private final Link own;
         private Probe probe;
 
-        NodeWatch(Deadline deadline, String address) {
+        NodeWatch(Deadline deadline, Link own) {
             this.deadline = deadline;
-            this.address = address;
+            this.own = own;
         }
 
         @Override
         public void check(long silentMillis) throws InterruptedIOException {
-            if (deadline.isInterrupted()) {
-                throw new InterruptedIOException("no response yet");
-            }
+            checkInterrupted(deadline);
             if (silentMillis < SILENCE_MILLIS) {
                 probe = null;
                 return;
             }
-            Integer status = probe == null ? null : probe.status().getNow(null);
-            // A refusal is no failure: a node that is shutting down still finishes its requests.
-            if (status != null && status == NO_RESPONSE && !choice.isOnlyBusy(address)) {
+            if (probe != null && probe.unacknowledged.contains(own.ports())) {
+                throw new InterruptedIOException("the connection does not respond");
+            }
+            Boolean isAlive = probe == null ? null : probe.isAlive;
+            if (isAlive != null && !isAlive && !choice.isOnlyBusy(own.address, own.servedBy)) {
                 throw new InterruptedIOException("the node does not respond");
             }
-            if (probe == null || status != null && probe.millisUntilNext() <= 0) {
-                probe = recentProbe(address);
+            if (probe == null || isAlive != null && probe.ageMillis() >= SILENCE_MILLIS) {
+                probe = Probe.recent(Cluster.this, own);
             }
         }
-    }
-
-    private Probe recentProbe(String address) {
-        return LATEST_PROBES.compute(List.of(links, address), (key, latest) ->
-                latest != null && latest.millisUntilNext() > 0 ? latest
-                        : new Probe(System.nanoTime(), probe(address, "/readyz?noleader")));
     }
 
     /** Throws unless the request can be sent again. */
@@ -268,17 +325,18 @@ final class Cluster {
 
     /** Takes the term of a response, and starts a search in the background if the leader may be elsewhere. */
     void observe(long term) {
-        if (term != 0 && settings.nodes.size() > 1 && choice.observe(node, term)) {
-            search(0, term);
+        if (term != 0 && choice.nodes().size() > 1 && choice.observe(node, term)) {
+            choice.resolve().completeOnTimeout(null, LOOKUP_MILLIS, TimeUnit.MILLISECONDS)
+                    .thenRun(() -> search(choice.nodes(), term));
         }
     }
 
-    private void search(int index, long term) {
-        probe(settings.nodes.get(index), settings.prefix + LEADER_CHECK).thenAccept(status -> {
+    private void search(List<String> nodes, long term) {
+        probe(nodes.get(0), settings.prefix + LEADER_CHECK).thenAccept(status -> {
             if (status == 200) {
-                choice.setLeader(settings.nodes.get(index), term);
-            } else if (index + 1 < settings.nodes.size()) {
-                search(index + 1, term);
+                choice.setLeader(nodes.get(0), term);
+            } else if (nodes.size() > 1) {
+                search(nodes.subList(1, nodes.size()), term);
             }
         });
     }
@@ -301,7 +359,7 @@ final class Cluster {
         }
         CompletableFuture<String> own = new CompletableFuture<>();
         CompletableFuture<String> earlier = choice.choosing.compareAndExchange(null, own);
-        if (earlier != null && deadline.await(earlier, PROBE_MILLIS * settings.nodes.size())) {
+        if (earlier != null && deadline.await(earlier, PROBE_MILLIS * choice.nodes().size())) {
             node = earlier.join();
         }
         try {
@@ -314,8 +372,9 @@ final class Cluster {
 
     /** Prefers the leader, and then a node that responds. It begins after the one that has failed. */
     private String chooseForAll(Deadline deadline) {
-        List<String> others = new ArrayList<>(settings.nodes);
-        if (failed != null && others.size() > 1) {
+        deadline.await(choice.resolve(), LOOKUP_MILLIS);
+        List<String> others = new ArrayList<>(choice.nodes());
+        if (others.contains(failed) && others.size() > 1) {
             Collections.rotate(others, -others.indexOf(failed));
             others.remove(0);
         }
@@ -340,13 +399,13 @@ final class Cluster {
         };
         Links.BACKGROUND.execute(() -> {
             try {
-                Link own = links.take(address, watch);
-                try (Response response = exchange(own, head("GET", address, target, ""), new byte[0], watch)) {
-                    if (response.keepsAlive) {
-                        links.put(own);
-                    }
-                    status.complete(response.status == 200 && response.reportsEffect ? 503 : response.status);
+                Link idle = links.take(address);
+                Link own = idle == null ? links.connect(address, watch) : idle;
+                Response response = get(own, target, watch);
+                if (response.keepsAlive) {
+                    links.put(own);
                 }
+                status.complete(response.status == 200 && response.reportsEffect ? 503 : response.status);
             } catch (IOException e) {
                 status.complete(REFUSED);
             }

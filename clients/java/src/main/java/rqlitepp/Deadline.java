@@ -16,6 +16,8 @@ final class Deadline {
 
     /** By a status that did not say whether the request had run. */
     int rejections;
+    /** Of connections, since the first that made the operation leave its node. */
+    int failures;
     /** The client had no memory for a response, or could not read its file. */
     boolean responseWasDropped;
 

@@ -4,11 +4,13 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.lang.ref.Cleaner;
 import java.net.InetSocketAddress;
+import java.net.SocketOption;
 import java.net.StandardSocketOptions;
 import java.nio.ByteBuffer;
 import java.nio.channels.SelectionKey;
 import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
+import java.util.List;
 
 /**
  * A TCP connection to a node. The calling thread reads and writes it, because passing a request to another thread takes
@@ -24,6 +26,13 @@ class Link implements AutoCloseable {
     private static final int WRITE_BYTES_MAX = 128 << 10;
 
     final String address;
+    /** The node at its other end; empty: unknown. */
+    String servedBy = "";
+    /** When its latest statement began. */
+    long used;
+    /** Of its latest response; 0: none. */
+    long term;
+    boolean needsGreeting = true;
     /** When it was last returned to {@link Links}. */
     long idleSince;
     /** What has arrived on the socket and was not consumed, between the position and the limit. */
@@ -65,10 +74,25 @@ class Link implements AutoCloseable {
     void connect(InetSocketAddress target, Watch watch) throws IOException {
         channel.configureBlocking(false);
         channel.setOption(StandardSocketOptions.TCP_NODELAY, true);
+        channel.setOption(StandardSocketOptions.SO_KEEPALIVE, true);
+        for (SocketOption<?> option : channel.supportedOptions()) { // by name, because jdk.net is an optional module
+            if (List.of("TCP_KEEPIDLE", "TCP_KEEPINTERVAL").contains(option.name())) {
+                setToOne(option);
+            }
+        }
         key = channel.register(selector, 0);
         for (boolean isConnected = channel.connect(target); !isConnected; isConnected = channel.finishConnect()) {
             await(SelectionKey.OP_CONNECT, watch);
         }
+    }
+
+    private <T> void setToOne(SocketOption<T> option) throws IOException {
+        channel.setOption(option, option.type().cast(1));
+    }
+
+    /** The local and the remote one. */
+    final List<Integer> ports() {
+        return List.of(channel.socket().getLocalPort(), channel.socket().getPort());
     }
 
     void write(ByteBuffer bytes, Watch watch) throws IOException {

@@ -3,13 +3,14 @@ package rqlitepp;
 import java.io.IOException;
 import java.net.ConnectException;
 import java.net.InetSocketAddress;
-import java.net.SocketTimeoutException;
 import java.net.UnknownHostException;
 import java.nio.channels.UnsupportedAddressTypeException;
 import java.sql.SQLException;
 import java.util.ArrayDeque;
+import java.util.Arrays;
 import java.util.Deque;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
@@ -18,8 +19,8 @@ import java.util.concurrent.TimeUnit;
 import javax.net.ssl.SSLContext;
 
 /**
- * Opens links, and keeps the idle ones. All connections with the same TLS files share an instance, so a new JDBC
- * connection needs no handshake. It is thread-safe, and ignores the JVM's proxy settings.
+ * Opens links, and keeps the idle ones. All connections with the same TLS files, database and user share an instance,
+ * so a new JDBC connection needs no handshake. It is thread-safe, and ignores the JVM's proxy settings.
  */
 final class Links {
     /** For probes and name lookups. A thread ends after a minute without work. */
@@ -29,43 +30,66 @@ final class Links {
         return thread;
     });
 
-    private static final long CONNECT_SECONDS = 2;
-    /** A link is closed after up to twice this idle time, which is before a firewall forgets it. */
+    /** A link is closed after up to twice this idle time. */
     private static final long IDLE_SECONDS = 30;
-    private static final Map<TlsFiles, Links> ALL = new HashMap<>();
+    private static final Map<List<Object>, Links> ALL = new HashMap<>();
 
     /** Null: plain HTTP. */
-    private final SSLContext tls;
+    private final TlsFiles files;
+    /** The monitor of files guards these two. */
+    private List<String> contents;
+    private SSLContext context;
     /** By node, with the most recently used one first. The monitor guards it and isExpiring. */
     private final Map<String, Deque<Link>> idle = new HashMap<>();
     private boolean isExpiring;
 
-    private Links(SSLContext tls) {
-        this.tls = tls;
-    }
-
-    static synchronized Links of(TlsFiles files) throws SQLException {
-        if (!ALL.containsKey(files)) {
-            ALL.put(files, new Links(files == null ? null : files.load()));
+    private Links(TlsFiles files) throws SQLException {
+        this.files = files;
+        if (files != null) {
+            contents = files.contents();
+            context = files.load();
         }
-        return ALL.get(files);
     }
 
-    /** Returns an idle link, or else a new one. Throws SocketTimeoutException if the node is too slow. */
-    Link take(String address, Link.Watch watch) throws IOException {
+    static synchronized Links of(Settings settings) throws SQLException {
+        // The node that a link leads to can depend on the database, and a user has a default one.
+        List<Object> key = Arrays.asList(settings.tls, settings.prefix, settings.user);
+        if (!ALL.containsKey(key)) {
+            ALL.put(key, new Links(settings.tls));
+        }
+        return ALL.get(key);
+    }
+
+    /** It follows the files, unless they cannot be loaded. */
+    private SSLContext context() {
+        synchronized (files) {
+            List<String> present = files.contents();
+            try {
+                context = present.equals(contents) ? context : files.load();
+            } catch (SQLException e) {
+                Warnings.log(e.getMessage() + "; the earlier contents stay in use");
+            }
+            contents = present;
+            return context;
+        }
+    }
+
+    /** Returns an idle link, or null. */
+    Link take(String address) {
         for (Link link = poll(address); link != null; link = poll(address)) {
             if (link.isIdle()) {
                 return link;
             }
             link.close();
         }
-        long begun = System.nanoTime();
-        return connect(address, silentMillis -> {
-            watch.check(0);
-            if (silentMillis > 0 && System.nanoTime() - begun > TimeUnit.SECONDS.toNanos(CONNECT_SECONDS)) {
-                throw new SocketTimeoutException("no connection within " + CONNECT_SECONDS + " s");
-            }
-        });
+        return null;
+    }
+
+    /** After one link has failed, the others may be dead too, and finding that out would take a second for each. */
+    void closeIdle(String address) {
+        for (Link link = poll(address); link != null; link = poll(address)) {
+            link.close();
+        }
     }
 
     private synchronized Link poll(String address) {
@@ -73,12 +97,11 @@ final class Links {
         return links == null ? null : links.poll();
     }
 
-    private Link connect(String address, Link.Watch watch) throws IOException {
-        int colon = address.lastIndexOf(':');
-        String host = address.substring(0, colon).replace("[", "").replace("]", "");
-        int port = Integer.parseInt(address.substring(colon + 1));
-        InetSocketAddress target = resolve(host, port, watch);
-        Link link = tls == null ? new Link(address) : new TlsLink(address, TlsLink.engineFor(tls, host, port));
+    Link connect(String address, Link.Watch watch) throws IOException {
+        Address parts = Address.of(address);
+        InetSocketAddress target = resolve(parts.target(), parts.port(), watch);
+        Link link = files == null ? new Link(address)
+                : new TlsLink(address, TlsLink.engineFor(context(), parts.host(), parts.port()));
         boolean isConnected = false;
         try {
             link.connect(target, watch);

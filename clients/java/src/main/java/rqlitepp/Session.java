@@ -134,6 +134,7 @@ final class Session {
         Reply reply = null;
         try (Spool response = cluster.send(deadline, target, body, key)) {
             reply = Reply.parse(response, requestNumber, transaction != null && transaction.canRecord(response.size()));
+            cluster.noteTerm(reply.term());
         } catch (UncheckedIOException | OutOfMemoryError e) {
             deadline.responseWasDropped = true;
             throw Failure.outOfSpace(e);

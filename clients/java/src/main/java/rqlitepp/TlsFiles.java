@@ -2,6 +2,7 @@ package rqlitepp;
 
 import java.io.IOException;
 import java.io.InputStream;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
@@ -12,7 +13,9 @@ import java.security.cert.Certificate;
 import java.security.cert.CertificateFactory;
 import java.security.spec.PKCS8EncodedKeySpec;
 import java.sql.SQLException;
+import java.util.ArrayList;
 import java.util.Base64;
+import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import javax.net.ssl.KeyManager;
@@ -26,6 +29,19 @@ record TlsFiles(String ca, String cert, String key) {
     static final TlsFiles NONE = new TlsFiles(null, null, null);
 
     private static final Pattern PRIVATE_KEY = Pattern.compile("-----BEGIN PRIVATE KEY-----([^-]*)-----END");
+
+    /** A file that cannot be read counts as empty. */
+    List<String> contents() {
+        List<String> contents = new ArrayList<>();
+        for (String file : new String[] {ca, cert, key}) {
+            try {
+                contents.add(file == null ? "" : Files.readString(Path.of(file), StandardCharsets.ISO_8859_1));
+            } catch (IOException e) {
+                contents.add("");
+            }
+        }
+        return contents;
+    }
 
     SSLContext load() throws SQLException {
         if ((cert == null) != (key == null)) {
