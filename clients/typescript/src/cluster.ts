@@ -1,11 +1,14 @@
 import { type Deadline, untilAborted } from "./deadline";
 import { asError, GaveUp, INTERRUPTED, Lost, RqliteError, StaleToken, UNAVAILABLE, WrongEdition } from "./errors";
 import type { Response } from "./http";
-import { ConnectTimeout, type Link, type Request } from "./link";
+import { CONNECT_MS, ConnectTimeout, type Link, type Request } from "./link";
 import { Choice } from "./probes";
 import type { Settings } from "./url";
 
 const STATUS_CODES: Record<number, string> = { 404: UNAVAILABLE, 413: "SQLITE_TOOBIG" };
+// After a failure, the only address may lead to the silent node again, and to another at the next attempt.
+const QUICK_ATTEMPTS = 6;
+const QUICK_CONNECT_MS = 400;
 
 /** Sends a request to some node of the list, until one has taken it. */
 export class Cluster {
@@ -23,12 +26,18 @@ export class Cluster {
       const node = await this.#choose(link, deadline.signal);
       if (!node || deadline.signal?.aborted) throw new GaveUp("interrupted before a node was reached", INTERRUPTED);
       deadline.node = node;
-      const response = await link.exchange(node, request, deadline.signal).catch(asError);
-      if (!(response instanceof Error) && response.status === 200) return this.choice.responded(node);
+      const isQuick = deadline.failures > 0 && deadline.failures <= QUICK_ATTEMPTS && this.choice.nodes.length === 1;
+      const exchange = () => link.exchange(node, request, deadline.signal);
+      const greeted = link.greet(node, isQuick ? QUICK_CONNECT_MS : CONNECT_MS, deadline.signal);
+      const response = await (greeted ? greeted.then(exchange) : exchange()).catch(asError);
+      if (!(response instanceof Error) && response.status === 200) return this.choice.responded(node, link.servedBy);
       const error = response instanceof Error ? response : failureOf(request, response, deadline);
       if (error instanceof RqliteError) throw error;
       const isOnlyBusy =
-        response instanceof Error ? error instanceof ConnectTimeout && this.choice.isOnlyBusy(node) : response.isBusy;
+        response instanceof Error
+          ? error instanceof ConnectTimeout && !isQuick && this.choice.isOnlyBusy(node)
+          : response.isBusy;
+      if (response instanceof Error && !isOnlyBusy) deadline.failures++;
       if (!deadline.signal?.aborted && !isOnlyBusy) this.leave(node, link);
       if (error instanceof Lost) throw new Lost(`${node}: ${error.message}`);
 
@@ -37,7 +46,7 @@ export class Cluster {
       failures.set(node, `${node}: ${error.message || code}${advice}`);
       if (advice) untrusted.add(node);
       const summary = [...failures.values()].sort().join("; ");
-      if (untrusted.size === this.settings.nodes.length) throw new RqliteError(summary, UNAVAILABLE);
+      if (untrusted.size >= this.choice.nodes.length) throw new RqliteError(summary, UNAVAILABLE);
       await deadline.wait(summary);
     }
   }

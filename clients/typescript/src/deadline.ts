@@ -8,6 +8,8 @@ export class Deadline {
   node = ""; // of the latest attempt
   /** Failures that end the operation when they recur, although the request may have run. */
   rejections = 0;
+  /** Of connections, since the first that made the operation leave its node. */
+  failures = 0;
   #end: number | undefined;
   #pauseMs = 0;
 

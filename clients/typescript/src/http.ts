@@ -6,7 +6,7 @@ const LINES_BYTES_MAX = 1 << 16; // of the head, or between two chunks
 const TEXT_BYTES = 512; // decoded at once; enough for a node's head
 const STATUS_LINE = /^HTTP\/1\.[01] [1-5]\d\d(?: |$)/;
 const USED_HEADER =
-  /^(?:content-length|transfer-encoding|connection|retry-after|x-rqlite-(?:cause|effect|overloaded)):/i;
+  /^(?:content-length|transfer-encoding|connection|retry-after|x-rqlite-(?:cause|effect|overloaded|served-by)):/i;
 const CHUNK_SIZE = /^[0-9a-f]{1,13}[ \t]*(?:;|$)/i;
 
 type State = "status" | "headers" | "body" | "chunk size" | "chunk" | "chunk end" | "trailers" | "complete";
@@ -15,6 +15,7 @@ export interface Response {
   status: number;
   cause: string;
   effect: string;
+  servedBy: string;
   isBusy: boolean; // the node works, and asks for a pause
 }
 
@@ -23,6 +24,7 @@ export class ResponseParser implements Response {
   status = 0;
   cause = "";
   effect = "";
+  servedBy = "";
   /** Whether the connection can take another request after the complete response. */
   keepsAlive = false;
   #asksForPause = false;
@@ -137,6 +139,9 @@ export class ResponseParser implements Response {
         break;
       case "x-rqlite-cause":
         this.cause = value;
+        break;
+      case "x-rqlite-served-by":
+        this.servedBy = value;
         break;
       case "x-rqlite-effect":
         this.effect = value;

@@ -4,16 +4,21 @@ import tls from "node:tls";
 import { onAbort } from "./deadline";
 import { asError, Lost } from "./errors";
 import { type Response, ResponseParser } from "./http";
-import { lookup } from "./names";
-import type { Spool } from "./spool";
+import { lookup, partsOf } from "./names";
+import { Spool } from "./spool";
+import { contextFor } from "./tls";
 import type { Settings } from "./url";
 
 export const SILENCE_MS = 500; // of a node, after which another connection checks that it is alive
-const CONNECT_MS = 2000;
+export const PROBE_MS = 1000;
+export const CONNECT_MS = 2000;
+export const IDLE_MS = 2000; // of a connection, after which it is greeted again before it gets a request
+// Its response shows that a connection works, and names the node at its other end.
+export const GREETING = "/db/query?level=none&q=VALUES(0)";
 const TCP_KEEPALIVE_MS = 1000;
 const CANCELED = "the statement was canceled or has timed out";
-// With Keep-Alive, the node rolls back when the socket closes.
-const POST_HEADERS = "Content-Type: application/json\r\nKeep-Alive: rqlite-session\r\n";
+// The node rolls back when the socket closes, unless a proxy has removed or changed one of the first two.
+const OWN_CONNECTION = "Keep-Alive: rqlite-session\r\nConnection: keep-alive, rqlite\r\nX-Rqlite-Hop: 1\r\n";
 
 // All sockets read into it, so a large response leaves no buffers for the garbage collector.
 const readBuffer = Buffer.allocUnsafe(1 << 16);
@@ -21,18 +26,20 @@ const readBuffer = Buffer.allocUnsafe(1 << 16);
 export interface Request {
   target: string;
   body?: string; // without one, it is a GET
-  key?: string;
+  key?: string; // only outside of a transaction
+  limitMs?: number; // of a greeting, including the connecting
   into: Spool;
 }
 
-/** Watches a node that has been silent for SILENCE_MS. Returns a function that stops watching. */
-export type Watch = (node: string, onSilence: () => void) => () => void;
+/** Watches a link that has been silent for SILENCE_MS. Returns a function that stops watching. */
+export type Watch = (link: Link, onSilence: (why: string) => void) => () => void;
 
 export class ConnectTimeout extends Error {}
 
 /** A request that waits for its response. */
 interface Exchange {
   parser: ResponseParser;
+  limitMs: number | undefined;
   resolve: (response: Response) => void;
   reject: (error: Error) => void;
   cleanups: (() => void)[];
@@ -45,6 +52,8 @@ interface Exchange {
 export class Link {
   node = ""; // empty: it is closed
   pinned = false; // a transaction uses it, so it does not follow the leader
+  servedBy = ""; // the node at its other end; empty: unknown
+  used = 0; // when its latest statement began
   #socket: net.Socket | undefined;
   #isConnected = false; // so the node may have received the request
   #headers = ""; // of every request
@@ -56,6 +65,30 @@ export class Link {
     private readonly watch?: Watch,
   ) {}
 
+  /** As in tcp.ts. */
+  get ports(): string {
+    return `${this.#socket?.localPort} ${this.#socket?.remotePort}`;
+  }
+
+  leadsTo(node: string): boolean {
+    return node === this.node && this.#socket?.writable === true;
+  }
+
+  /** Makes sure before a statement that the connection works. It returns no promise if that is known. */
+  greet(node: string, connectMs: number, signal?: AbortSignal): Promise<void> | undefined {
+    const [isOpen, previous] = [this.leadsTo(node), this.used];
+    this.used = performance.now();
+    if (isOpen && this.used - previous <= IDLE_MS) return undefined;
+    const request = {
+      target: this.settings.prefix + GREETING,
+      into: new Spool(),
+      limitMs: isOpen ? PROBE_MS : connectMs,
+    };
+    return this.exchange(node, request, signal).then(({ servedBy }) => {
+      if (this.leadsTo(node)) this.servedBy = servedBy;
+    });
+  }
+
   /** Sends the request once. Throws Lost if the node may have received it. */
   exchange(node: string, request: Request, signal?: AbortSignal): Promise<Response> {
     return new Promise((resolve, reject) => {
@@ -65,7 +98,9 @@ export class Link {
       else if (!this.#socket?.writable) this.#disconnect();
       this.node = node;
       request.into.close();
-      const exchange: Exchange = { parser: new ResponseParser(request.into), resolve, reject, cleanups: [] };
+      const { limitMs } = request;
+      const exchange: Exchange = { parser: new ResponseParser(request.into), limitMs, resolve, reject, cleanups: [] };
+      if (this.#socket && limitMs) this.#limit(exchange);
       const socket = this.#socket?.ref() ?? this.#connect(exchange);
       this.#exchange = exchange;
       this.#silenceTimer?.refresh();
@@ -80,28 +115,28 @@ export class Link {
   }
 
   #format({ target, body, key }: Request): string {
-    const rest = `${target} HTTP/1.1\r\n${this.#headers}${key ? `Idempotency-Key: ${key}\r\n` : ""}`;
+    const rest = `${target} HTTP/1.1\r\n${this.#headers}`;
     if (body === undefined) return `GET ${rest}\r\n`;
-    return `POST ${rest}${POST_HEADERS}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`;
+    const headers = `${key ? `Idempotency-Key: ${key}\r\n` : OWN_CONNECTION}Content-Type: application/json\r\n`;
+    return `POST ${rest}${headers}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`;
   }
 
-  #connect({ cleanups }: Exchange): net.Socket {
-    const { node } = this;
-    const { tls: secureContext, headers } = this.settings;
-    const colon = node.lastIndexOf(":");
-    const [host, port] = [node.slice(0, colon).replace(/[[\]]/g, ""), Number(node.slice(colon + 1))];
-    const authority = port === (secureContext ? 443 : 80) ? node.slice(0, colon) : node;
-    const fields = Object.entries({ Host: authority, ...headers, Connection: "keep-alive" });
-    this.#headers = fields.map(([name, value]) => `${name}: ${value}\r\n`).join("");
+  #connect(exchange: Exchange): net.Socket {
+    const { listed, host: name, port, address: host = name } = partsOf(this.node);
+    const secureContext = this.settings.tls && contextFor(this.settings.tls);
+    const authority = port === (secureContext ? 443 : 80) ? listed.replace(/:\d+$/, "") : listed;
+    const fields = Object.entries({ Host: authority, ...this.settings.headers });
+    this.#headers = fields.map(([field, value]) => `${field}: ${value}\r\n`).join("");
 
-    const receive = (length: number, bytes: Buffer) => {
-      if (socket === this.#socket) this.#receive(bytes, length);
+    // Bun passes a buffer of its own.
+    const receive = (length: number, bytes: Uint8Array) => {
+      if (socket === this.#socket) this.#receive(bytes as Buffer, length);
       return true;
     };
-    const onread = { buffer: readBuffer, callback: (length: number) => receive(length, readBuffer) };
+    const onread = { buffer: readBuffer, callback: receive };
     const options = { host, port, autoSelectFamily: true, lookup, onread };
     const socket: net.Socket = secureContext
-      ? tls.connect({ ...options, secureContext, servername: net.isIP(host) ? undefined : host })
+      ? tls.connect({ ...options, secureContext, servername: net.isIP(name) ? undefined : name })
       : net.connect(options);
     const on = <T>(event: string, listener: (argument: T) => void) =>
       socket.on(event, (argument) => socket === this.#socket && listener(argument));
@@ -115,21 +150,21 @@ export class Link {
       if (this.watch) this.#silenceTimer = setTimeout(() => this.#beginWatching(), SILENCE_MS).unref();
     });
 
-    const limitConnecting = () => {
-      if (socket.destroyed) return;
-      const expire = () => this.#isConnected || this.#fail(new ConnectTimeout("connecting has timed out"));
-      const timer = setTimeout(expire, CONNECT_MS);
-      cleanups.push(() => clearTimeout(timer));
-    };
-    if (net.isIP(host)) limitConnecting();
-    else socket.once("lookup", limitConnecting); // the resolver has its own timeout
+    if (net.isIP(host)) this.#limit(exchange);
+    else socket.once("lookup", () => socket.destroyed || this.#limit(exchange)); // the resolver has its own timeout
     this.#socket = socket;
     return socket;
   }
 
+  #limit({ limitMs, cleanups }: Exchange): void {
+    const expire = () => (this.#isConnected && !limitMs) || this.#fail(new ConnectTimeout("connecting has timed out"));
+    const timer = setTimeout(expire, limitMs ?? CONNECT_MS);
+    cleanups.push(() => clearTimeout(timer));
+  }
+
   #beginWatching(): void {
-    const onSilence = () => this.#fail(new Error("the node does not respond"));
-    if (this.watch) this.#exchange?.cleanups.push(this.watch(this.node, onSilence));
+    if (!this.watch || !this.#exchange || this.#exchange.limitMs) return;
+    this.#exchange.cleanups.push(this.watch(this, (why) => this.#fail(new Error(why))));
   }
 
   #receive(bytes: Buffer, length: number): void {
@@ -159,7 +194,8 @@ export class Link {
   }
 
   #fail(error: Error): void {
-    this.#endExchange()?.reject(this.#isConnected ? new Lost(error.message) : error);
+    const exchange = this.#endExchange();
+    exchange?.reject(this.#isConnected && !exchange.limitMs ? new Lost(error.message) : error);
     this.#disconnect(); // the node then withdraws a write that still waits
     this.node = "";
     this.pinned = false;
@@ -177,6 +213,7 @@ export class Link {
     clearTimeout(this.#silenceTimer);
     this.#socket = this.#silenceTimer = undefined;
     this.#isConnected = false;
+    this.servedBy = "";
     socket?.destroy();
   }
 }

@@ -165,6 +165,8 @@ export class Session {
     }
     this.#cluster.choice.observe(this.settings, deadline.node, reply.term);
     this.#link.pinned = this.#tx !== undefined;
+    // A node without a copy responds to a greeting in the name of the leader.
+    if (reply.term !== this.#term && this.#term !== 0) this.#link.used = -Infinity;
     this.#term = reply.term;
     if (reply.code === OUTCOME_UNKNOWN || reply.cause === "unavailable") this.#cluster.leave(deadline.node, this.#link);
     return reply.code === OUTCOME_UNKNOWN ? new Lost(reply.message) : reply;

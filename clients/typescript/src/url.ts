@@ -1,8 +1,7 @@
 // The URL of docs/develop/drivers.md. No error repeats a part that could belong to a password.
 
-import { readFileSync } from "node:fs";
-import { createSecureContext, type SecureContext } from "node:tls";
-import { asError, RqliteError } from "./errors";
+import { RqliteError } from "./errors";
+import { contextFor, type TlsFiles } from "./tls";
 
 const URL_PATTERN = /^rqlite(s?):\/\/(?:([^/?#]*)@)?([^/?#@]+)(?:\/([^/?#@]*)\/?)?(?:\?([^#]*))?$/i;
 const HOST_PATTERN = /^(\[[0-9a-f:.]+\]|[\w.-]+)(?::(\d{1,5}))?$/i;
@@ -22,7 +21,7 @@ export interface Settings {
   prefix: string; // of every path; it selects the database
   user: string;
   headers: Record<string, string>;
-  tls: SecureContext | undefined;
+  tls: TlsFiles | undefined;
   tlsFiles: string; // equal for equivalent configurations
   failoverTimeoutMs: number;
   statementTimeoutMs: number; // 0: none
@@ -42,15 +41,17 @@ export function parseUrl(url: string): Settings {
   const [, secure, login = "", hosts = "", database = "", query = ""] = match;
   const options = parseOptions(query);
   const [user = "", ...password] = login.split(":").map(decode);
-  const files = ["ca", "cert", "key"].map((name) => options.get(name));
+  const files: TlsFiles = [options.get("ca"), options.get("cert"), options.get("key")];
   if (!secure && files.some(Boolean)) throw invalid("ca, cert and key need TLS, which rqlites:// enables");
+  if (files[2] && !files[1]) throw invalid("key needs cert");
+  if (secure) contextFor(files);
   const credentials = Buffer.from(`${user}:${password.join(":")}`).toString("base64");
   return {
     nodes: [...new Set(hosts.split(",").map(parseNode))],
     prefix: database && `/d/${encodeURIComponent(decode(database))}`,
     user,
     headers: login ? { Authorization: `Basic ${credentials}` } : {},
-    tls: secure ? loadTls(...files) : undefined,
+    tls: secure ? files : undefined,
     tlsFiles: secure ? JSON.stringify(files) : "",
     failoverTimeoutMs: duration(options, "failover_timeout") ?? 30_000,
     statementTimeoutMs: duration(options, "statement_timeout") ?? 0,
@@ -116,29 +117,4 @@ function duration(options: Options, name: string): number | undefined {
   });
   if (rest || !text) throw invalid(`${name} must be a number of seconds, or a duration such as 500ms, 30s or 5m`);
   return Math.min(total, TIMER_MAX_MS);
-}
-
-function loadTls(ca?: string, cert?: string, key?: string): SecureContext {
-  if (key && !cert) throw invalid("key needs cert");
-  const files = {
-    ca: readPem(ca, "CERTIFICATE"),
-    cert: readPem(cert, "CERTIFICATE"),
-    key: readPem(key || cert, "PRIVATE KEY"),
-  };
-  try {
-    return createSecureContext(files);
-  } catch (error) {
-    throw invalid(`cannot load ${cert} with ${key || cert}: ${asError(error).message}`);
-  }
-}
-
-function readPem(path: string | undefined, label: string): string | undefined {
-  if (!path) return undefined;
-  try {
-    const text = readFileSync(path, "utf8");
-    if (text.includes(`${label}-----`)) return text;
-  } catch (error) {
-    throw invalid(`cannot load ${path}: ${asError(error).message}`);
-  }
-  throw invalid(`cannot load ${path}: it has no ${label.toLowerCase()} in PEM format`);
 }
