@@ -89,6 +89,7 @@ build_all_tests() {
   install_missing all
   install_linters
   unpack_nginx
+  unpack_proxies
   unpack_postgresql
   compile release all {rqlited,rqlite,rqbench}_static
 }

@@ -42,6 +42,10 @@ STEPS = {
         "RQ_SAMPLE=12 ./dev test -V -R exactly_once && RQ_LONG=1 ./dev test -V -R 'partitions|interleavings|row_locks'",
         "tests/drivers/* clients/*",
     ),
+    "networks": (
+        "RQ_LONG=1 ./dev test -V -R 'driver_(networks|runtimes)'",
+        "tests/drivers/* clients/* examples/proxies/*",
+    ),
     "searches": (
         "./dev test -V -L search && RQ_ROUNDS=10 ./dev test -V -R 'driver_java_postgresql|frameworks_hibernate'",
         "tests/sim/* tests/support/* src/*/test_* tests/oracle/* tools/lint/* tests/drivers/java* tests/frameworks/* "

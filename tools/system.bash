@@ -186,6 +186,15 @@ unpack_nginx() {
   [ -x build/debian/nginx/usr/sbin/nginx ] || [ -x /usr/sbin/nginx ] || unpack_packages build/debian/nginx nginx
 }
 
+# A test runs examples/proxies.
+unpack_proxies() {
+  [ ! -d build/debian/proxies ] || return 0
+  first_offered haproxy > /dev/null || apt_get update
+  # shellcheck disable=SC2046 # one package per word
+  install_packages $(LC_ALL=C apt-cache depends haproxy nginx | awk '/^ *Depends: lib/ { print $2 }')
+  unpack_packages build/debian/proxies haproxy nginx libnginx-mod-stream
+}
+
 # For the benchmark and the test of rqlite-pg-import.
 unpack_postgresql() {
   compgen -G '/usr/lib/postgresql/*/bin/postgres' > /dev/null && return

@@ -31,3 +31,10 @@ endforeach()
 # The compiler comes from npm, and these tests have only loopback.
 set_tests_properties(driver_typescript driver_typescript_faults driver_typescript_exactly_once
   PROPERTIES FIXTURES_REQUIRED npm_packages)
+
+add_test(NAME driver_install_runtimes COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/runtimes.py)
+set_tests_properties(driver_install_runtimes PROPERTIES LABELS driver TIMEOUT 900 COST 900 FIXTURES_SETUP runtimes)
+driver_test(runtimes runtimes_test.py)
+driver_test(networks networks_test.py)
+set_tests_properties(driver_runtimes PROPERTIES FIXTURES_REQUIRED "npm_packages;runtimes")
+set_tests_properties(driver_networks PROPERTIES FIXTURES_REQUIRED npm_packages TIMEOUT 1800)
