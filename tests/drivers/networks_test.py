@@ -226,12 +226,22 @@ def test_a_long_statement_continues_although_new_connections_reach_other_nodes()
 
 @only_if(LONG, "./dev release-check")
 def test_a_long_statement_continues_on_a_node_without_a_copy_after_a_change_of_the_leader():
-    """Such a node responds to a greeting in the name of the leader."""
+    """Such a node responds to a greeting in the name of the leader. Here it knows the new one before the drivers do."""
+
+    def named_leader():
+        relay.request("POST", "/d/shop/db/execute", ["DELETE FROM t WHERE 0"])
+        with contextlib.closing(relay.connect()) as connection:
+            connection.request("GET", "/d/shop/db/query?level=none&q=VALUES(0)")
+            return connection.getresponse().getheader("X-Rqlite-Served-By")
+
     shared_network().heal()
     relay, *copies = shared_network().cluster.nodes
     assert relay.request("PUT", "/databases/shop", {"nodes": [node.id for node in copies]})[0] == 201
     with applications("a relayed statement", relay.host, database="shop") as (_, started):
-        started.during(lambda: wait_for(lambda: relay.request("POST", "/d/shop/leader?wait")[0] == 200, "a transfer"))
+        before = named_leader()
+        wait_for(lambda: relay.request("POST", "/d/shop/leader?wait")[0] == 200, "a transfer")
+        wait_for(lambda: named_leader() not in (before, None), "the node to know the new leader")
+        started.run()
         with waiting_behind_a_lock(started, [relay], "shop") as outlast_probes:
             outlast_probes()
     relay.request("DELETE", "/databases/shop")
