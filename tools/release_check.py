@@ -62,7 +62,7 @@ STEPS = {
     "clients": ("./dev clients", "tests/clients/* clients/* examples/*"),
     "mistakes": ("./dev mistakes --minutes 2", "tests/torture/mistakes.py"),
     "limits": ("./dev limits", "tests/limits/* tests/cluster/extension/*"),
-    "shipped": ("./dev shipped", f"{PACKAGE_FILES} tests/deploy/shipped.py bench/* clients/* examples/*"),
+    "shipped": ("./dev shipped", f"{PACKAGE_FILES} tests/deploy/*.py package.json bench/* clients/* examples/*"),
     "arm64": ("./dev arm64", PACKAGE_FILES),
     "asan": ("./dev asan -V -L 'unit|slow|model' && ./dev cycles asan 500", SANITIZER_FILES),
     "tsan": ("./dev tsan -V -L 'unit|slow' && ./dev cycles tsan 500", SANITIZER_FILES),
