@@ -11,7 +11,7 @@ stacks = importlib.import_module("stacks_python")
 
 
 def install_and_run(name: str, *packages: str) -> int:
-    """Runs tests/clients/NAME.py with this program's arguments, and returns its exit code."""
+    """Runs the program of this name in tests/clients with this program's arguments, and returns its exit code."""
     folder = Path(clients.FOLDER, name)
     folder.mkdir(parents=True, exist_ok=True)
     (python, program), _ = stacks.PythonDriver(f"{name}.py", *packages, "psycopg[binary]").install(str(folder))
