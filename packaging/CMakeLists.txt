@@ -82,9 +82,10 @@ JSON and a shell serve people and programs. Takes the place of rqlite v10 withou
 change to its clients.")
 set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
 set(CPACK_PACKAGE_DIRECTORY ${CMAKE_BINARY_DIR}/package)
-set(CPACK_STRIP_FILES OFF)                       # stage.cmake does it, and keeps the symbols
+set(CPACK_STRIP_FILES OFF)                       # symbols.cmake does it, and keeps the symbols
 set(CPACK_RQ_OBJCOPY ${CMAKE_OBJCOPY})
-set(CPACK_PRE_BUILD_SCRIPTS ${CMAKE_CURRENT_SOURCE_DIR}/debian/stage.cmake)
+set(CPACK_PRE_BUILD_SCRIPTS ${CMAKE_CURRENT_SOURCE_DIR}/debian/symbols.cmake
+                            ${CMAKE_CURRENT_SOURCE_DIR}/debian/stage.cmake)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION database)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS adduser)

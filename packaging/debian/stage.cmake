@@ -1,7 +1,5 @@
-# Before the package is packed: the template of /etc/default/rqlited, which the tarball lacks, the separate symbols, and
-# modes of folders whatever the builder's umask is.
-execute_process(COMMAND ${CMAKE_CURRENT_LIST_DIR}/../split_symbols.sh ${CPACK_RQ_OBJCOPY}
-                ${CPACK_TEMPORARY_INSTALL_DIRECTORY}/usr COMMAND_ERROR_IS_FATAL ANY)
+# Before the package is packed: the template of /etc/default/rqlited, which the tarball lacks, and modes of folders
+# whatever the builder's umask is.
 set(staged ${CPACK_TEMPORARY_INSTALL_DIRECTORY}/usr/share/rqlite)
 file(MAKE_DIRECTORY ${staged})
 file(COPY_FILE ${CMAKE_CURRENT_LIST_DIR}/rqlited.default ${staged}/rqlited.default)
