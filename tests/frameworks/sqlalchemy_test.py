@@ -31,6 +31,12 @@ class Account(Base):
     referrer: orm.Mapped[int | None] = orm.mapped_column(sa.ForeignKey("accounts.id"))
 
 
+class Ticket(Base):
+    __tablename__ = "tickets"
+    id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
+    state: orm.Mapped[str] = orm.mapped_column(server_default="open")
+
+
 def named(name):
     return sa.select(Account).where(Account.name == name)
 
@@ -46,6 +52,13 @@ def test_values_return_as_they_were_stored():
     with orm.Session(engine) as session:
         found = session.scalars(named("Žofie")).one()
         assert {name: getattr(found, name) for name in values} == values
+
+
+def test_a_generated_key_returns_together_with_a_server_default():
+    with orm.Session(engine) as session, session.begin():
+        session.add(ticket := Ticket())
+        session.flush()
+        assert (ticket.id, ticket.state) == (1, "open")
 
 
 def test_constraints_are_enforced():

@@ -57,7 +57,7 @@ class _ExecutionContext(SQLiteExecutionContext):
     def inserted_primary_key_rows(self) -> Any:
         """A concurrent transaction takes the write lock for a generated key only if the application can read it."""
         if not self._wanted:
-            return self._setup_ins_pk_from_empty() if self._key_rows is None else self._key_rows
+            return super().inserted_primary_key_rows if self._key_rows is None else self._key_rows
         connection = self.cursor.connection
         if connection._session.wanted_rowid() is self._wanted:
             try:
