@@ -100,8 +100,7 @@ std::optional<TableDefinition> table_definition(std::string_view statement) {
   sql::TokenCursor tokens(statement);
   if (!tokens.take("create") || !tokens.take("table")) return std::nullopt;
   if (tokens.take("if") && !(tokens.take("not") && tokens.take("exists"))) return std::nullopt;
-  std::optional<std::string> name = tokens.take_name();
-  if (tokens.take(".")) name = tokens.take_name();
+  const std::optional<std::string> name = tokens.take_object_name();
   if (!name || !tokens.take("(")) return std::nullopt;
   TableDefinition table{.name = lower_case(*name), .parents = {}};
   while (!tokens.at_end()) {

@@ -399,8 +399,7 @@ class Change {
 std::optional<AlterColumn> parse_alter_column(std::string_view sql) {
   TokenCursor cursor(sql);
   if (!cursor.take("alter") || !cursor.take("table")) return std::nullopt;
-  std::optional<std::string> table = cursor.take_name();
-  if (table && cursor.take(".")) table = cursor.take_name();
+  const std::optional<std::string> table = cursor.take_object_name();
   if (!table || !cursor.take("alter")) return std::nullopt;
   cursor.take("column");
   const std::optional<std::string> column = cursor.take_name();

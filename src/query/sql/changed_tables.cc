@@ -29,8 +29,7 @@ std::optional<std::string> subject_of(std::string_view statement) {
     tokens.take("not");
     tokens.take("exists");
   }
-  std::optional<std::string> name = tokens.take_name();
-  return tokens.take(".") ? tokens.take_name() : name;
+  return tokens.take_object_name();
 }
 
 bool is_query(const StatementFacts& facts) {

@@ -15,12 +15,6 @@
 namespace rq::sql {
 namespace {
 
-std::string take_object_name(TokenCursor& tokens) {
-  std::optional<std::string> name = tokens.take_name();
-  if (tokens.take(".")) name = tokens.take_name();
-  return lower_case(name.value_or(""));
-}
-
 // The beginning of CREATE, ALTER or DROP.
 struct Definition {
   std::string kind;         // table, view, index or trigger
@@ -35,7 +29,7 @@ struct Definition {
     kind = lower_case(tokens.take_name().value_or(""));
     if (TokenCursor rest = tokens; rest.take("if") && rest.take("not") == creates && rest.take("exists")) tokens = rest;
     while (creates && belongs_to_table() && !tokens.at_end() && !tokens.take("on")) tokens.advance();
-    name = take_object_name(tokens);
+    name = lower_case(tokens.take_object_name().value_or(""));
     is_ordinary = !tokens.take("using") || equal_but_case(tokens.take_name().value_or(""), "fts5");
   }
   [[nodiscard]] bool belongs_to_table() const { return kind == "index" || kind == "trigger"; }
@@ -52,14 +46,14 @@ struct Mentions {
       if (tokens.at_end()) {  // of a statement in a trigger
         tokens = TokenCursor(text = text.substr(tokens.end()));
       } else if (tokens.take("references")) {
-        parents.add(take_object_name(tokens));
+        parents.add(tokens.take_object_name().value_or(""));
       } else if (tokens.take("rename")) {
-        if (tokens.take("to")) new_names.add(take_object_name(tokens));
+        if (tokens.take("to")) new_names.add(tokens.take_object_name().value_or(""));
       } else if (tokens.take("into") || tokens.take("update") || tokens.take("delete")) {
         if (tokens.take("or")) tokens.advance();
         tokens.take("from");
         if (tokens.take("on")) continue;  // the event of a trigger
-        const std::string target = take_object_name(tokens);
+        const std::string target = lower_case(tokens.take_object_name().value_or(""));
         has_actions = has_actions || target == "cascade" || target == "set";
         targets.add(target);
       } else if (const std::optional<std::string> name = tokens.take_name()) {

@@ -60,6 +60,7 @@ struct TableUse {
 
   static TableUse everything() { return {TableSet::all(), TableSet::all()}; }
   TableLocks locks() const { return scope ? *scope : TableLocks{used, written}; }
+  bool locks_all_tables() const { return (scope ? scope->used : used).is_all(); }
   void lock_everything() { used.add_all(), scope = TableLocks::everything(); }
   void add(const TableUse& other) {
     if (scope || other.scope) {

@@ -133,6 +133,10 @@ class TokenCursor {
     read();
     return name;
   }
+  std::optional<std::string> take_object_name() {  // [schema.]name; without the schema
+    std::optional<std::string> name = take_name();
+    return name && take(".") ? take_name() : name;
+  }
   // One element of a list: up to the next comma or closing parenthesis that is not nested. Without comments around it.
   std::string_view take_element() {
     const std::size_t first = begin_;

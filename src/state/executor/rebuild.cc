@@ -257,11 +257,7 @@ struct WrittenTables {
 
 WrittenTables written_tables(std::string_view statement) {
   sql::TokenCursor tokens(statement);
-  const auto take_table = [&tokens] {
-    std::optional<std::string> name = tokens.take_name();
-    if (tokens.take(".")) name = tokens.take_name();
-    return lower_case(name.value_or(""));
-  };
+  const auto take_table = [&tokens] { return lower_case(tokens.take_object_name().value_or("")); };
   WrittenTables written;
   if (tokens.take("delete") && tokens.take("from")) {
     written.target = take_table();

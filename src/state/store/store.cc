@@ -804,7 +804,7 @@ void Store::propose(const std::shared_ptr<SqlJob>& job) {
     const bool has_scope = !job->request.load() && has_row_locks() && gate_log_->has_table_locks();
     return has_scope ? find_tables(job) : wait_at_gate(job, sql::TableUse::everything(), {});
   }
-  if (names_sequences(job->request) && has_row_locks()) return find_tables(job);  // which resets the leader's counters
+  if (has_row_locks() && names_sequences(job->request)) return find_tables(job);  // which resets the leader's counters
   std::optional<transaction::Gate::Pass> pass = gate_.enter();
   if (!pass) return find_tables(job);
   job->pass_ = *std::move(pass);

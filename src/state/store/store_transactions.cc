@@ -105,7 +105,7 @@ const char* Store::unsupported_setting(const pb::Request& request) const {
 
 transaction::ExclusiveUses::Handle Store::note_exclusive_lock(transaction::ExclusiveUses::Reason reason,
                                                               std::string user, const pb::Request& request) {
-  return has_row_locks() ? row_locks_->exclusive_uses().begin(reason, std::move(user), request) : nullptr;
+  return row_locks_->note_exclusive_lock(settings(), gate_.mark(), reason, std::move(user), request);
 }
 
 transaction::Gate::Detours Store::detours_of(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
@@ -114,7 +114,7 @@ transaction::Gate::Detours Store::detours_of(const std::shared_ptr<SqlJob>& job,
   if (!has_row_locks()) return {};
   if (uses.written.is_all()) {
     may_share = may_share && transaction::TrialWrite::is_possible(job->request, uses);
-    const bool has_scope = uses.scope && !uses.scope->used.is_all() && executor::has_table_locks(settings());
+    const bool has_scope = !uses.locks_all_tables() && executor::has_table_locks(settings());
     if (!may_share && !has_scope && !job->exclusive_use_)
       job->exclusive_use_ = note_exclusive_lock(ExclusiveUses::reason_of(job->request), job->user, job->request);
   }

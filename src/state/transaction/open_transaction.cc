@@ -398,7 +398,7 @@ void OpenTransaction::queue_for_lock() {
 
 bool OpenTransaction::lock_tables() {
   const sql::TableUse tables = machine_.tables();
-  if (!row_locks_ && (tables.scope ? tables.scope->used : tables.used).is_all())
+  if (!row_locks_ && tables.locks_all_tables())
     note_exclusive_lock(machine_.is_compiled() ? ExclusiveUses::reason_of(statement_) : ExclusiveUses::Reason::Size);
   return wait([this, &tables] {
     auto told = [self = shared_from_this()](const Result<Gate::View>& held) {

@@ -26,9 +26,9 @@ std::unique_ptr<RowTransaction> OpenTransaction::choose_row_locks(const Transact
 }
 
 void OpenTransaction::note_exclusive_lock(ExclusiveUses::Reason reason) {
-  if (exclusive_use_ || !executor::row_locks(ground_.settings()) || ground_.row_locks.has_obstacle(ground_.gate.mark()))
-    return;
-  exclusive_use_ = ground_.row_locks.exclusive_uses().begin(reason, user_, call_->request);
+  if (exclusive_use_) return;
+  exclusive_use_ =
+      ground_.row_locks.note_exclusive_lock(ground_.settings(), ground_.gate.mark(), reason, user_, call_->request);
 }
 
 bool OpenTransaction::lock_rows() {

@@ -12,6 +12,13 @@ void add_table_locks(std::vector<RowLock>& locks, const sql::TableSet& tables, R
   for (const std::string& name : tables.names()) locks.push_back({executor::RowSchema::id_of(name), modes});
 }
 
+ExclusiveUses::Handle RowLocks::note_exclusive_lock(const ledger::Registers& settings, const Gate::Mark& now,
+                                                    ExclusiveUses::Reason reason, std::string user,
+                                                    const pb::Request& request) {
+  if (!executor::row_locks(settings) || has_obstacle(now)) return nullptr;
+  return exclusive_uses_.begin(reason, std::move(user), request);
+}
+
 // Any other table may be new, or have its sequence reset.
 void RowLocks::schema_changed(const sql::TableSet& in_use) {
   if (in_use.is_all()) return;

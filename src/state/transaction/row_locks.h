@@ -31,7 +31,11 @@ class RowLocks {
 
   LockTable& table() { return table_; }
   executor::RowidCounters& rowids() { return rowids_; }
-  ExclusiveUses& exclusive_uses() { return exclusive_uses_; }
+  const ExclusiveUses& exclusive_uses() const { return exclusive_uses_; }
+  // Null, and not counted, if row locks are off or the schema has an obstacle: the exclusive lock is then the usual one.
+  [[nodiscard]] ExclusiveUses::Handle note_exclusive_lock(const ledger::Registers& settings, const Gate::Mark& now,
+                                                          ExclusiveUses::Reason reason, std::string user,
+                                                          const pb::Request& request);
   void schema_changed(const sql::TableSet& in_use);  // as in Gate::Log
 
   // Of a view without changes; `mark` was taken before its snapshot. Null: row locks are off, or it has an obstacle.

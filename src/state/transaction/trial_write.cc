@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "executor/settings.h"
 #include "sql/statement_facts.h"
 #include "transaction/redundant_request.h"
 
@@ -91,8 +92,10 @@ Result<bool> TrialWrite::record(const Snapshot& snapshot) {
   rowids_ = std::move(recording.choices);
   wanted_ = std::move(recording.locks);
   wanted_.push_back(kSharedDatabase);
-  add_table_locks(wanted_, use_.used, RowLock::kReferToTable);
-  add_table_locks(wanted_, use_.written, RowLock::kChangeTable);
+  if (executor::has_table_locks(view.settings())) {
+    add_table_locks(wanted_, use_.used, RowLock::kReferToTable);
+    add_table_locks(wanted_, use_.written, RowLock::kChangeTable);
+  }
   for (const executor::KeyCheck& check : recording.checks)
     if (check.finds == executor::KeyCheck::Finds::Parent) RQ_CHECK(check.lock_other_rows(view.writer(), wanted_));
   return true;
