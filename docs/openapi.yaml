@@ -91,6 +91,7 @@ paths:
         - $ref: "#/components/parameters/freshness_strict"
         - $ref: "#/components/parameters/min_index"
         - $ref: "#/components/parameters/MinIndex"
+        - $ref: "#/components/parameters/lease"
         - $ref: "#/components/parameters/linearizable_timeout"
         - $ref: "#/components/parameters/associative"
         - $ref: "#/components/parameters/blob_array"
@@ -125,6 +126,7 @@ paths:
         - $ref: "#/components/parameters/freshness_strict"
         - $ref: "#/components/parameters/min_index"
         - $ref: "#/components/parameters/MinIndex"
+        - $ref: "#/components/parameters/lease"
         - $ref: "#/components/parameters/linearizable_timeout"
         - $ref: "#/components/parameters/associative"
         - $ref: "#/components/parameters/blob_array"
@@ -164,6 +166,7 @@ paths:
         - $ref: "#/components/parameters/freshness_strict"
         - $ref: "#/components/parameters/min_index"
         - $ref: "#/components/parameters/MinIndex"
+        - $ref: "#/components/parameters/lease"
         - $ref: "#/components/parameters/linearizable_timeout"
         - $ref: "#/components/parameters/associative"
         - $ref: "#/components/parameters/blob_array"
@@ -203,6 +206,7 @@ paths:
         - $ref: "#/components/parameters/freshness_strict"
         - $ref: "#/components/parameters/min_index"
         - $ref: "#/components/parameters/MinIndex"
+        - $ref: "#/components/parameters/lease"
         - $ref: "#/components/parameters/linearizable_timeout"
         - $ref: "#/components/parameters/associative"
         - $ref: "#/components/parameters/blob_array"
@@ -1670,7 +1674,12 @@ components:
       name: level
       in: query
       description: The read consistency level.
-      schema: {type: string, enum: [none, weak, linearizable, strong, auto], default: weak}
+      schema: {type: string, enum: [none, weak, lease, linearizable, strong, auto], default: weak}
+    lease:
+      name: lease
+      in: query
+      description: The leader's lease may confirm a linearizable read or a new transaction. With `auto`, only in edition 2.
+      schema: {type: string, enum: ["", auto]}
     freshness:
       name: freshness
       in: query

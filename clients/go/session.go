@@ -49,7 +49,7 @@ func (s *session) inTransaction() bool { return s.tx != nil || s.aborted != nil 
 // newSession begins with a random number, so that its requests also differ from those of other sessions.
 func newSession(c *cluster) *session {
 	first, _ := strconv.ParseUint(randomID()[:12], 16, 64)
-	return &session{cluster: c, level: c.level, requestNumber: first}
+	return &session{cluster: c, level: c.level + c.lease, requestNumber: first}
 }
 
 // check fails unless some node accepts the user, the database and the edition.
@@ -62,7 +62,7 @@ func (s *session) check(ctx context.Context) error {
 func (s *session) Ping(ctx context.Context) error {
 	if s.level != "none" {
 		s.level = "linearizable"
-		defer func() { s.level = s.settings.level }()
+		defer func() { s.level = s.settings.level + s.lease }()
 	}
 	ctx, cancel := s.withStatementTimeout(ctx)
 	defer cancel()
@@ -130,7 +130,7 @@ func (s *session) execute(ctx context.Context, statement *statement, body []byte
 	ctx, cancel := s.withStatementTimeout(ctx)
 	defer cancel()
 	p := &patience{ctx: ctx, timeout: s.failoverTimeout}
-	if !statement.onlyReads() || oneOf(s.level, "linearizable", "strong") {
+	if !statement.onlyReads() || oneOf(s.settings.level, "linearizable", "strong") {
 		if err := s.settle(p); err != nil {
 			return nil, err
 		}

@@ -30,6 +30,7 @@ type settings struct {
 	failoverTimeout  time.Duration
 	statementTimeout time.Duration // 0: none
 	level            string
+	lease            string // appended to the level. An older node ignores it, but would take the level "lease" for "weak"
 	replay           bool
 	edition          string   // empty: any
 	transactionMode  string   // empty: the default
@@ -59,7 +60,7 @@ func parseSettings(text string) (*settings, error) {
 		return nil, errors.New("the URL must look like rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001/DATABASE, " +
 			"or begin with rqlites:// for TLS; percent-encode / ? and # in a password")
 	}
-	s := &settings{failoverTimeout: 30 * time.Second, level: "linearizable", replay: true}
+	s := &settings{failoverTimeout: 30 * time.Second, level: "linearizable", lease: "&lease=auto", replay: true}
 	for _, host := range strings.Split(match[3], ",") {
 		node, err := parseNode(strings.TrimSpace(host))
 		if err != nil {
@@ -127,7 +128,10 @@ func (s *settings) set(name, value string) (err error) {
 	case "statement_timeout":
 		s.statementTimeout, err = parseDuration(name, value)
 	case "level":
-		s.level, err = value, checkChoice(name, value, "linearizable", "strong", "weak", "none", "auto")
+		s.level, s.lease, err = value, "", checkChoice(name, value, "lease", "linearizable", "strong", "weak", "none", "auto")
+		if value == "lease" {
+			s.level, s.lease = "linearizable", "&lease"
+		}
 	case "transaction_mode":
 		s.transactionMode = strings.ReplaceAll(value, " ", "_")
 		err = checkChoice(name, s.transactionMode, "deferred", "immediate", "exclusive", "concurrent", readCommitted)

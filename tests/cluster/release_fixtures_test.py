@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The data directory and the backups of each release since Release 4, and of feature version 22, open whole.
+"""The data directory and the backups of each release since Release 4, and of feature versions 22 and 23, open whole.
 
 usage: release_fixtures_test.py [name...]
        RQLITED=THE_RELEASE release_fixtures_test.py --write-fixture tests/cluster/data/release-COMMIT.tar.gz
@@ -22,7 +22,8 @@ sys.path += [str(DATA.parents[2] / "tools"), str(DATA.parents[2] / "clients/pyth
 import rqlitepp  # noqa: E402
 from release_builds import releases  # noqa: E402
 
-FIXTURES = [f"release-{release.commit}" for release in releases() if release.number >= 4] + ["feature-version-22"]
+FIXTURES = [f"release-{release.commit}" for release in releases() if release.number >= 4]
+FIXTURES += ["feature-version-22", "feature-version-23"]
 BACKUPS = {"backup.sqlite": "", "backup.sql": "?fmt=sql", "backup.sqlite.gz": "?compress"}
 TABLE = "CREATE TABLE t(id INTEGER PRIMARY KEY, v)"
 VALUES = ["NULL", "1 << 62", "0.1", "'é'", "randomblob(9)", "CURRENT_TIMESTAMP", "uuid4()", "md5('a')", "exp(1)"]

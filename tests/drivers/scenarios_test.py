@@ -33,6 +33,7 @@ from fault_proxy import BusyProxy, FaultProxy
 HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "cluster"))
 from harness import SHORT_TIMEOUTS, Cluster, run_tests, wait_for  # noqa: E402
+from read_leases_test import lease_reads  # noqa: E402
 from secure_nodes import Authority  # noqa: E402
 
 LOSSES = ("lose_request", "lose_response", "bad_gateway")
@@ -741,6 +742,23 @@ def scenario_in_edition_2():
             yield cluster, proxy, driver
         finally:
             set_edition(cluster, 1)
+
+
+def test_reads_use_a_lease_on_request_and_by_default_in_edition_2():
+    def uses_lease(options):
+        leader = cluster.leader()
+        with Driver(f"rqlite://{leader.http_addr}/?{options}") as driver:
+            before = lease_reads(leader)
+            for _ in range(10):
+                driver.run("SELECT * FROM t")
+            return lease_reads(leader) > before
+
+    with scenario() as (cluster, _, _):
+        assert not uses_lease("")
+        wait_for(lambda: uses_lease("level=lease"), "a lease on request")
+    with scenario_in_edition_2() as (cluster, _, _):
+        assert not uses_lease("level=linearizable")
+        wait_for(lambda: uses_lease(""), "a lease by default")
 
 
 def is_wrong_edition(response):

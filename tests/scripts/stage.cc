@@ -14,7 +14,8 @@ const std::string kDir = "/raft";
 constexpr replica::Timing kTiming{.tick = std::chrono::milliseconds(100),
                                   .election_ticks = 10,
                                   .heartbeat_ticks = 2,
-                                  .leader_lease = std::chrono::milliseconds(500)};
+                                  .leader_lease = std::chrono::milliseconds(500),
+                                  .lease_wait = {}};  // no read here has a lease
 constexpr auto kMoment = std::chrono::milliseconds(3);  // passes by itself
 
 std::string name(RaftId id) { return id ? "n" + std::to_string(id.value) : "nobody"; }

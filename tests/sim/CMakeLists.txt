@@ -31,6 +31,7 @@ rq_test(NAME sim_named_databases COMMAND sim 2147483649 12)
 rq_test(NAME sim_concurrent COMMAND sim 20812500001 20)
 rq_test(NAME sim_thin_links COMMAND sim 1099511627777 12)
 rq_test(NAME sim_row_locks COMMAND sim 281474976710657 12)
+rq_test(NAME sim_leases COMMAND sim 562949953421313 12)
 rq_test(NAME sim_fresh COMMAND sim --fresh 12)
 rq_test(NAME sim_regressions COMMAND sim --seeds ${CMAKE_CURRENT_SOURCE_DIR}/seeds.txt)
 rq_test(NAME sim_mutants COMMAND sim --known-mutants 200)
@@ -38,7 +39,7 @@ set_tests_properties(sim_mutants PROPERTIES COST 300)  # a long test starts firs
 set_tests_properties(sim_seeds_1 sim_seeds_2 sim_seeds_3 sim_seeds_4 sim_seeds_5 sim_seeds_6 sim_seeds_7 sim_mutants
   PROPERTIES LABELS "sim;search" TIMEOUT 3600)
 set_tests_properties(sim_fresh sim_sample sim_upgrades sim_long_writes sim_named_databases sim_concurrent sim_thin_links
-  sim_row_locks sim_regressions PROPERTIES LABELS sim TIMEOUT 3600)
+  sim_row_locks sim_leases sim_regressions PROPERTIES LABELS sim TIMEOUT 3600)
 get_directory_property(simulations TESTS)  # with larger caches in malloc, they take a tenth less time
 set_tests_properties(${simulations} PROPERTIES ENVIRONMENT
   GLIBC_TUNABLES=glibc.malloc.tcache_count=4096:glibc.malloc.trim_threshold=268435456:glibc.malloc.mmap_threshold=33554432)

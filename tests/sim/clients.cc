@@ -18,6 +18,8 @@ pb::Request request_of(pb::Request::Kind kind, const std::vector<std::string>& s
   return request;
 }
 
+constexpr unsigned kAtNewLeader = 1000, kAtOldLeader = 1001;  // clients of compare_leaders()
+
 bool failed_inside(const command::Outcome& outcome) {
   return !outcome.error.empty() || outcome.results.find("\"error\"") != std::string::npos;
 }
@@ -36,7 +38,7 @@ Node* Clients::contact(Call::Way way) {
   return way == Call::Way::Linearizable ? leaders.front() : leaders.back();
 }
 
-void Clients::ask(pb::Request request, Call::Way way, Done done) {
+void Clients::ask(pb::Request request, Call::Way way, Done done, Node* at) {
   auto call = std::make_shared<Call>();
   call->request = std::move(request);
   call->way = way;
@@ -47,7 +49,7 @@ void Clients::ask(pb::Request request, Call::Way way, Done done) {
   world().after(kPatience, [told] {
     if (auto once = std::exchange(*told, nullptr)) once(fail(Errc::Timeout));
   });
-  Node* node = contact(way);
+  Node* node = at != nullptr ? at : contact(way);
   // Noticed by the operating system: nobody listens there.
   if (!node->up()) return world().after(milliseconds(5), [call] { call->failed(without_effect(Errc::NotOpen)); });
   node->serve(call);
@@ -98,10 +100,23 @@ void Clients::set_up(std::function<void()> done) {
 void Clients::start() {
   for (unsigned client = 0; client < shared_.settings.clients; ++client) next(client);
   if (shared_.settings.poison.count() > 0) poison();
+  if (shared_.settings.stresses_leases) shared_.elected = [this](Node& node) { compare_leaders(node); };
+}
+
+// What a new leader has acknowledged or shown is read at once from every node that still believes that it leads.
+void Clients::compare_leaders(Node& elected) {
+  if (stopped_) return;
+  append(kAtNewLeader, &elected);
+  world().after(milliseconds(3), [this, &elected] { read_list(kAtNewLeader, &elected); });
 }
 
 void Clients::next(unsigned client) {
-  if (stopped_) return;
+  if (stopped_ || client == kAtOldLeader) return;
+  if (client == kAtNewLeader)
+    return world().after(Instant{1}, [this] {
+      for (const auto& node : shared_.nodes)
+        if (node->leads()) read_list(kAtOldLeader, node.get());
+    });
   world().after(world().around(shared_.settings.think), [this, client] {
     if (!stopped_) act(client);
   });
@@ -187,7 +202,7 @@ void Clients::read_register(unsigned client) {
       });
 }
 
-void Clients::append(unsigned client) {
+void Clients::append(unsigned client, Node* at) {
   const unsigned key = static_cast<unsigned>(world().below(shared_.settings.keys));
   const std::uint64_t element = ++values_;
   auto& history = appends_[key];
@@ -209,7 +224,7 @@ void Clients::append(unsigned client) {
       return;
     }
     next(client);
-  });
+  }, at);
 }
 
 // The element comes from the session's counters, and the statement after the error would append it a second time.
@@ -325,10 +340,10 @@ void Clients::end(Repeated& write) {
   next(write.client);
 }
 
-void Clients::read_list(unsigned client) {
+void Clients::read_list(unsigned client, Node* at) {
   const unsigned key = static_cast<unsigned>(world().below(shared_.settings.keys));
   const std::int64_t call = now();
-  const std::uint64_t die = world().below(4);
+  const std::uint64_t die = at != nullptr ? 2 : world().below(4);
   const Call::Way way = die == 0 ? Call::Way::Local : die == 1 ? Call::Way::Log : Call::Way::Linearizable;
   pb::Request request = request_of(pb::Request::QUERY, {"SELECT v FROM list WHERE k = " + std::to_string(key)});
   request.set_read_only(way == Call::Way::Log);
@@ -341,7 +356,7 @@ void Clients::read_list(unsigned client) {
         return world().violated("a read of a list answered " + result->error + result->results);
     }
     next(client);
-  });
+  }, at);
 }
 
 void Clients::transfer(unsigned client) {

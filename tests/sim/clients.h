@@ -29,7 +29,7 @@ class Clients {
   void check(Node& node);
   // `done` exactly once; nothing came within the client's patience: Errc::Timeout.
   using Done = std::function<void(const Result<command::Outcome>&)>;
-  void ask(pb::Request request, Call::Way way, Done done);
+  void ask(pb::Request request, Call::Way way, Done done, Node* at = nullptr);
   std::size_t acknowledged() const { return acknowledged_; }
   std::size_t operations() const { return operations_; }
   bool gave_up() const { return gave_up_; }
@@ -42,7 +42,7 @@ class Clients {
   void write_register(unsigned client);
   void swap_register(unsigned client);
   void read_register(unsigned client);
-  void append(unsigned client);
+  void append(unsigned client, Node* at = nullptr);
   void append_in_session(unsigned client);
   void append_once(unsigned client);
   struct Repeated;
@@ -50,7 +50,8 @@ class Clients {
   bool must_go_on(const Repeated& write) const;
   void answered(Repeated& write, const command::Outcome& outcome);
   void end(Repeated& write);
-  void read_list(unsigned client);
+  void read_list(unsigned client, Node* at = nullptr);  // at a given node, it is linearizable
+  void compare_leaders(Node& elected);
   void transfer(unsigned client);
   void read_bank(unsigned client);
   void noise(unsigned client);

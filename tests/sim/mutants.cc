@@ -105,6 +105,14 @@ constexpr Row kRows[] = {
     {Mutant::HideLockingClause, "hide-locking-clause", "serial transactions do not wait for FOR UPDATE"},
     {Mutant::MigrateWithoutLocks, "migrate-without-locks", "a schema change ignores the row locks in its tables", 13},
     {Mutant::SkipIndexChanges, "skip-index-changes", "a commit with row locks omits its changes of an FTS5 table"},
+    {Mutant::NoLeaseWait, "no-lease-wait", "a new leader commits at once"},
+    {Mutant::NoWaitAfterRefusal, "no-wait-after-refusal", "it commits at once if its predecessor refused connections"},
+    {Mutant::NoWaitAfterTransfer, "no-wait-after-transfer", "it commits at once after a leadership transfer"},
+    {Mutant::OnlyAcknowledgementsWait, "only-responses-wait", "it commits at once, and only delays its responses"},
+    {Mutant::LeaseFromResponse, "lease-from-response", "a lease is counted from the end of its round"},
+    {Mutant::LeaseByOldTime, "lease-by-old-time", "a lease is checked with the time of the driver's last run"},
+    {Mutant::ShortLeaseWait, "short-lease-wait", "a new leader waits for only 55 ms"},
+    {Mutant::LeaseBesideOldRelease, "lease-beside-old", "a lease is used although an older release can succeed"},
 };
 
 // An engine with one bug around it; everything else passes through.
@@ -324,6 +332,7 @@ class LazyFile final : public WrappedFile {
 }  // namespace
 
 std::uint64_t first_seed(Mutant mutant) {
+  if (mutant >= Mutant::NoLeaseWait) return kLeaseSeeds;
   if (mutant >= Mutant::HideLockingClause) return kRowLockSeeds;
   if (mutant >= Mutant::SkipReads) return kTenthGeneration;
   if (mutant >= Mutant::StopWithoutReports) return kHoldSeeds;

@@ -114,6 +114,15 @@ enum class Mutant : std::uint8_t {
   HideLockingClause,
   MigrateWithoutLocks,
   SkipIndexChanges,
+  // read leases
+  NoLeaseWait,
+  NoWaitAfterRefusal,
+  NoWaitAfterTransfer,
+  OnlyAcknowledgementsWait,
+  LeaseFromResponse,
+  LeaseByOldTime,
+  ShortLeaseWait,
+  LeaseBesideOldRelease,
 };
 
 std::string_view name_of(Mutant mutant);

@@ -110,9 +110,14 @@ void Nemesis::begin() {
     leader->input([leader, target] {
       leader->driver().transfer(target, leader->clock().now() + milliseconds(1000), [](const Result<>&) {});
     });
+    if (settings_.stresses_leases && world_.one_in(2)) delay_messages_to(*leader);  // it misses the election
   });
   every(settings_.false_death, [this] {
-    if (world_.one_in(2)) return refuse_leader();
+    if (Node* leader = shared_.leader(); leader != nullptr && settings_.stresses_leases && world_.one_in(4)) {
+      delay_messages_to(*leader);  // its last round is answered late
+      return world_.after(milliseconds(30), [this] { over_ ? void() : refuse_leader(); });
+    }
+    if (settings_.stresses_leases || world_.one_in(2)) return refuse_leader();
     Node* node = some(true);
     if (node == nullptr) return;
     world_.note(node->name() + " takes its leader for dead");
@@ -148,7 +153,10 @@ void Nemesis::begin() {
     for (const auto& node : shared_.nodes) node->cut_install();
   });
   every(settings_.upgrade, [this] { upgrade(); });
-  if (settings_.drift_permille > 0)
+  if (settings_.stresses_leases)
+    for (const auto& node : shared_.nodes)
+      node->clock().run_at(static_cast<int>(settings_.drift_permille) * (world_.one_in(2) ? 1 : -1));
+  else if (settings_.drift_permille > 0)
     for (const auto& node : shared_.nodes)
       node->clock().run_at(static_cast<int>(world_.below(2 * settings_.drift_permille)) -
                            static_cast<int>(settings_.drift_permille));
@@ -164,9 +172,15 @@ void Nemesis::refuse_leader() {
     if (node.get() == leader) continue;
     shared_.network.cut(leader->slot(), node->slot());
     shared_.network.cut(node->slot(), leader->slot());
-    if (node->up()) node->input([peer = node.get(), id = leader->raft_id()] { peer->driver().peer_dead(id); });
+    if (node->up()) node->leader_refused(leader->raft_id());
   }
-  heal_later(milliseconds(1000));
+  heal_later(milliseconds(settings_.stresses_leases ? 200 : 1000));
+}
+
+void Nemesis::delay_messages_to(Node& node) {
+  world_.note("messages to " + node.name() + " are delayed");
+  shared_.network.slow_down(node.slot(), world_.between(milliseconds(30), milliseconds(100)));
+  heal_later(milliseconds(200));
 }
 
 void Nemesis::heal_later(Instant at_most) {

@@ -32,6 +32,7 @@ class Nemesis {
   void outage();
   void partition();
   void refuse_leader();
+  void delay_messages_to(Node& node);
   void heal_later(Instant at_most);
   void rot(Node& node);
   void rot_database(Node& node);

@@ -13,7 +13,7 @@ void Network::send(unsigned from, unsigned to, std::function<void()> deliver) {
   if (!calm_ && (!reaches(from, to) || world_.below(1000) < settings_.drop_permille)) return;
   if (!calm_ && world_.below(1000) < settings_.duplicate_permille)
     world_.after(delay() + world_.between(Instant{0}, milliseconds(100)), deliver);
-  world_.after(delay(), std::move(deliver));
+  world_.after(delay() + extra_[to], std::move(deliver));
 }
 
 void Network::send_entries(unsigned from, unsigned to, std::size_t bytes, std::function<void()> deliver) {

@@ -25,7 +25,8 @@ class Network {
   void send_entries(unsigned from, unsigned to, std::size_t bytes, std::function<void()> deliver);
   bool reaches(unsigned from, unsigned to) const { return !cuts_.contains({from, to}); }
   void cut(unsigned from, unsigned to) { cuts_.insert({from, to}); }
-  void heal() { cuts_.clear(); }
+  void slow_down(unsigned to, Instant by) { extra_[to] = by; }
+  void heal() { cuts_.clear(), extra_.clear(); }
   bool cut_anywhere() const { return !cuts_.empty(); }
   // No more faults, for the end of a run.
   void calm() {
@@ -40,6 +41,7 @@ class Network {
   const Settings& settings_;
   std::set<std::pair<unsigned, unsigned>> cuts_;
   std::map<std::pair<unsigned, unsigned>, Instant> busy_until_;
+  std::map<unsigned, Instant> extra_;  // delay, by receiver
   bool calm_ = false;
 };
 

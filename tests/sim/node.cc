@@ -203,6 +203,7 @@ Node::Boot Node::boot() {
   options.capture = shared_.settings.capture;
   options.journal_bytes = own_.journal_bytes;
   if (shared_.settings.unchained_units) options.apply_rules = executor::kChainedUnits - 1;
+  if (shared_.settings.old_release) options.apply_rules = executor::kReadLeases - 1;
   options.readers = beside_executor_.get();
   options.listener = beside_executor_.get();
   forwarded_ = std::make_shared<executor::ForwardedWrites>(std::uint64_t{slot_} << 56 | life_ << 32);
@@ -269,7 +270,7 @@ Node::Boot Node::boot() {
   const Mutant mutant = shared_.mutant;
   driver_ = std::make_unique<replica::Driver>(
       [engine, mutant] { return mutate(raft::make_raft_engine(engine), mutant, engine.id); }, raft_id_,
-      shared_.settings.timing, own_.limits, clock_, *driver_rng_, *this);
+      timing(), own_.limits, clock_, *driver_rng_, *this);
   if (const auto started = driver_->start(*std::move(start)); !started) return refused(started.error());
   if (!has_state && shared_.founded && shared_.is(Mutant::BareConfStart)) {
     replica::MembershipRecord alone{.cluster_id = shared_.cluster_id};
@@ -510,6 +511,7 @@ void Node::run_raft() {
   if (shared_.is(Mutant::StopWithoutReports)) forge_reports();
   driver_->run(clock_.now());
   raft_passed_ = clock_.now();
+  raft_ran_ = world_.now();
   if (const Result<> sound = driver_->check_invariants(); !sound)
     return world_.violated(node_id_ + "'s state is impossible: " + sound.error().text());
   if (driver_->broken() && !disk_may_fail()) return world_.violated(node_id_ + " broke: " + driver_->broken()->text());
@@ -591,7 +593,7 @@ void Node::note_address(RaftId peer, const std::string& said) {
 
 void Node::receive(std::vector<raft::Message>&& messages) {
   auto shared = std::make_shared<std::vector<raft::Message>>(std::move(messages));
-  input([this, shared] { driver_->step(std::move(*shared)); });
+  input([this, shared] { step(std::move(*shared)); });
 }
 
 void Node::role(const raft::Status& status) {
@@ -603,6 +605,7 @@ void Node::role(const raft::Status& status) {
     });
   if (status.role != raft::Role::Leader) return;
   own_term_start_ = status.last_index;
+  elected();
   world_.note(node_id_ + " leads term " + std::to_string(status.term.value));
   shared_.found(shared_.checks.leads(raft_id_, status.term));
 }

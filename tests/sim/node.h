@@ -66,6 +66,7 @@ struct Shared {
   Receiver* receiver = nullptr;                               // of the changes that are delivered
   LongWrites* long_writes = nullptr;                          // null: the seed has none
   std::function<void(Node&)> died;                            // of one; told to the operator
+  std::function<void(Node&)> elected;                         // may be null
   ConcurrentCounts concurrent{};
 
   bool is(Mutant wanted) const { return mutant == wanted; }
@@ -93,11 +94,13 @@ class NodeClock final : public Clock {
     begun_ = world_.now();
     rate_ = 1000 + permille_faster;
   }
+  std::optional<Instant> stands_at;           // for a mutant: it shows this earlier time
   Instant instant_of(SteadyTime time) const;  // when the world's time will be that
 
  private:
   double local() const {
-    return begun_ns_ + static_cast<double>((world_.now() - begun_).count()) * static_cast<double>(rate_);
+    return begun_ns_ +
+           static_cast<double>((stands_at.value_or(world_.now()) - begun_).count()) * static_cast<double>(rate_);
   }
   const World& world_;
   double begun_ns_ = 0;
@@ -170,6 +173,8 @@ class Node final : public replica::Outputs {
   void input(std::function<void()> work);  // on the raft thread
   bool found_cluster(const replica::MembershipRecord& record, const raft::ConfState& conf);
   void read_now(const std::shared_ptr<Call>& call);
+  void confirm_query(replica::ReadDone done);  // on the raft thread; with or without a lease
+  void leader_refused(RaftId leader);          // its connections
   std::uint64_t content_hash();
   std::string image();  // of the database file, change counters masked
   void check_bounds();
@@ -301,6 +306,10 @@ class Node final : public replica::Outputs {
   void receive(std::vector<raft::Message>&& messages);
   void wake(Instant when);
   void run_raft();
+  replica::Timing timing() const;
+  void step(std::vector<raft::Message>&& messages);
+  void elected();
+  void delay_acknowledgement(Call& call);
   void begin_write();
   void finish_write();
   bool write_out(std::vector<replica::PersistItem>& items);
@@ -393,6 +402,9 @@ class Node final : public replica::Outputs {
   RaftId raft_id_;
   unsigned moves_ = 0;
   NodeClock clock_;
+  bool skips_lease_wait_ = false;  // for mutants, as are the next two
+  Instant raft_ran_{0};
+  SteadyTime own_lease_until_;
   std::unique_ptr<test::MemoryDisk> disk_;
   std::unique_ptr<MutantDisk> seen_disk_;  // the same, as the product sees it
   std::unique_ptr<test::DiskVfs> vfs_;

@@ -103,6 +103,7 @@ void Node::attempt_ended(const std::shared_ptr<Call>& call, Result<command::Outc
 void Node::run(const std::shared_ptr<Call>& call) {
   if (call->way == Call::Way::Local) return guard(Instant{50}, [this, call] { read_now(call); });
   if (call->way == Call::Way::Log) {
+    if (shared_.is(Mutant::OnlyAcknowledgementsWait)) delay_acknowledgement(*call);
     // The committer may outlast a term, so it must also know of a write that arrives just before an election is won.
     const bool gated = shared_.settings.transactions && !call->request.read_only() &&
                        (leads() || shared_.settings.concurrent);
@@ -116,9 +117,9 @@ void Node::run(const std::shared_ptr<Call>& call) {
       read_now(call);
     };
     // The full barrier, as for a transaction that may write. Only it waits long enough for that mutant.
-    if (world_.seed % 8 == 0 || shared_.is(Mutant::ReadAfterHold))
+    if ((world_.seed % 8 == 0 && !shared_.settings.stresses_leases) || shared_.is(Mutant::ReadAfterHold))
       return driver_->read_index(done, clock_.now() + milliseconds(2000));
-    driver_->confirm_query(done, clock_.now() + milliseconds(2000));
+    confirm_query(done);
   });
 }
 

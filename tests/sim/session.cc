@@ -198,17 +198,14 @@ void Session::advance() {
 
 void Session::confirm() {
   node_.input([self = shared_from_this()] {
-    replica::Driver& driver = self->node_.driver();
-    if (!driver.leads()) return self->over({Errc::NotLeader, {}});
-    driver.confirm_query(
-        [self](const Result<Index>& index) {
-          if (!index) return self->over(index.error());
-          self->since_ = *index;
-          // It is asked when the transaction begins; the first statement comes later.
-          const Instant later = self->shared_.world.around(self->shared_.settings.think / 2);
-          self->resume([self] { self->machine_.confirmed(); }, later);
-        },
-        self->node_.clock().now() + seconds(2));
+    if (!self->node_.leads()) return self->over({Errc::NotLeader, {}});
+    self->node_.confirm_query([self](const Result<Index>& index) {
+      if (!index) return self->over(index.error());
+      self->since_ = *index;
+      // It is asked when the transaction begins; the first statement comes later.
+      const Instant later = self->shared_.world.around(self->shared_.settings.think / 2);
+      self->resume([self] { self->machine_.confirmed(); }, later);
+    });
   });
 }
 

@@ -66,6 +66,23 @@ void draw_named_database(Settings& s, test::SeededRng& rng) {
   s.membership = milliseconds(pick(rng, {0, 2000, 6000}));
 }
 
+// A lease can only be wrong in the few milliseconds between a successor's first commit and its own end.
+void draw_leases(Settings& s, test::SeededRng& rng) {
+  s.stresses_leases = true;
+  s.old_release = rng.below(6) == 0;
+  s.voters = pick(rng, {3u, 3u, 3u, 5u});
+  s.net_delay = s.disk_delay = Instant(200);
+  s.think = milliseconds(6);
+  s.clients = 6;
+  s.keys = 1;
+  s.noise = false;
+  s.false_death = milliseconds(250);
+  s.transfer = milliseconds(pick(rng, {0, 150, 500}));
+  s.drift_permille = 100;
+  s.storm = seconds(5);
+  s.crash_in_call = s.slow_disk = s.full_disk = s.io_error = s.wipe = s.rot = s.partition = Instant{0};
+}
+
 }  // namespace
 
 Settings Settings::draw(std::uint64_t seed) {
@@ -114,7 +131,8 @@ Settings Settings::draw(std::uint64_t seed) {
   if (rng.below(2) == 0) s.duplicate_permille = static_cast<unsigned>(pick(rng, {5, 50}));
   if (rng.below(2) == 0) s.straggle_permille = static_cast<unsigned>(pick(rng, {5, 50}));
   if (rng.below(3) == 0) s.drift_permille = static_cast<unsigned>(pick(rng, {5, 50}));
-  if (seed < kSecondGeneration) return s;
+  if (seed >= kLeaseSeeds) draw_leases(s, rng);
+  if (seed < kSecondGeneration || seed >= kLeaseSeeds) return s;
   fault(s.rot_database, 2, {1500, 3000});
   fault(s.misdirected, 4, {1500, 3000});
   fault(s.poison, 4, {1500, 3000});
@@ -221,6 +239,7 @@ std::string Settings::text() const {
   if (transactions) out += "; transactions with a turn of " + std::to_string(turn.count() / 1000) + " ms";
   if (concurrent) out += unchained_units ? ", also concurrent ones in batches of one" : ", also concurrent ones";
   if (row_locks) out += "; row locks";
+  if (stresses_leases) out += old_release ? "; leases beside an older release" : "; leases";
   return out;
 }
 

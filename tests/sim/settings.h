@@ -27,11 +27,12 @@ inline constexpr std::uint64_t kNinthGeneration = 20'812'000'000;  // and reques
 inline constexpr std::uint64_t kTenthGeneration = 20'812'500'000;  // and concurrent transactions
 inline constexpr std::uint64_t kThinLinkSeeds = std::uint64_t{1} << 40;
 inline constexpr std::uint64_t kRowLockSeeds = std::uint64_t{1} << 48;  // edition 2, without thin links
+inline constexpr std::uint64_t kLeaseSeeds = std::uint64_t{1} << 49;    // frequent leader changes beside lease reads
 // Where each range begins, and where the last one ends.
 inline constexpr std::uint64_t kSeedRanges[] = {
     1, kSecondGeneration, kThirdGeneration, kFourthGeneration, kFifthGeneration, kSixthGeneration, kSeventhGeneration,
     kEighthGeneration, kUpgradeSeeds, kHoldSeeds, kNamedSeeds, kNamedSeedsEnd, kNinthGeneration, kTenthGeneration,
-    kThinLinkSeeds, kRowLockSeeds, std::uint64_t{1} << 49};
+    kThinLinkSeeds, kRowLockSeeds, kLeaseSeeds, std::uint64_t{1} << 50};
 
 struct Settings {
   // the cluster
@@ -86,6 +87,8 @@ struct Settings {
   unsigned refuse_unit_one_in = 0;         // the log refuses a single unit of a batch; 0: never
   bool unchained_units = false;            // the cluster is bootstrapped with apply rules that lack pb::Unit::previous
   bool row_locks = false;                  // edition 2, with FTS5 and migrations
+  bool stresses_leases = false;            // other seeds only ask for a lease in some of their queries
+  bool old_release = false;                // every other node has a release without leases
   // no other faults than outages and crashes: then it is timed how soon the cluster serves again
   bool disks_only = false;
   unsigned drop_permille = 0, duplicate_permille = 0, straggle_permille = 0;  // of messages

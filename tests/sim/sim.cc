@@ -89,7 +89,7 @@ int run_apart(const RunOptions& options, std::string& what, Tally* tally = nullp
     for (std::uint64_t* sum : {&tally->operations, &tally->acknowledged, &tally->transactions, &tally->faults})
       add(*sum);
     for (std::size_t path = 0; path < ConcurrentCounts::kNames.size(); ++path) add(tally->concurrent[path]);
-    if (options.seed >= kTenthGeneration)
+    if (options.seed >= kTenthGeneration && options.seed < kLeaseSeeds)
       ++(options.seed >= kRowLockSeeds ? tally->row_lock_seeds : tally->concurrent_seeds);
   }
   return WEXITSTATUS(status);

@@ -243,7 +243,7 @@ class Session:
         self._request_number += 1
         query += f"&edition={self.settings.edition}" if self.settings.edition and not only_ends else ""
         target = f"{self._target}&request_number={self._request_number}{query}" + (token and f"&session={token}")
-        target += "&level=" + ("linearizable" if self._transaction else self.settings.level)
+        target += "&level=" + ("linearizable" if self._transaction else self.settings.level) + self.settings.lease
         headers += _OWN_CONNECTION if self._transaction else ""
         reply = Reply((yield from self._cluster.send("POST", target, body, headers, patience)), self._request_number)
         self._cluster.observe(reply.term, self._term)

@@ -14,7 +14,7 @@ from ._tls import context_for
 
 _URL = re.compile(r"(rqlites?)://(?:([^/?#]*)@)?([^/?#@]+)(?:/([^/?#@]*)/?)?(?:\?([^#]*))?", re.IGNORECASE)
 _HOST = re.compile(r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?", re.ASCII)
-_LEVELS = ("linearizable", "strong", "weak", "none", "auto")
+_LEVELS = ("lease", "linearizable", "strong", "weak", "none", "auto")
 _SWITCHES = {"on": True, "true": True, "1": True, "yes": True, "off": False, "false": False, "0": False, "no": False}
 _MODES = ("deferred", "immediate", "exclusive", "concurrent", "read_committed")
 _OPTIONS = (
@@ -45,6 +45,7 @@ class Settings:
     failover_timeout: float
     statement_timeout: float  # may be infinite
     level: str
+    lease: str  # appended to the level. An older node ignores it, but would take the level "lease" for "weak"
     replay: bool
     transaction_mode: str  # as it follows BEGIN; empty: the URL has none
     foreign_keys: bool | None  # None: as the database has it
@@ -95,7 +96,7 @@ def _settings(match: re.Match[str], overrides: Mapping[str, object]) -> Settings
             f"unknown option {unknown[0]}; the options are {', '.join(_OPTIONS)}; "
             "SQLAlchemy's URL and Django's OPTIONS also take compatibility"
         )
-    level = options.get("level", "linearizable").lower()
+    level = options.get("level", "lease").lower()
     if level not in _LEVELS:
         raise InterfaceError(f"level must be one of {', '.join(_LEVELS)}")
     mode = options.get("transaction_mode")
@@ -125,7 +126,8 @@ def _settings(match: re.Match[str], overrides: Mapping[str, object]) -> Settings
         tls_files=tuple(files) if uses_tls else (),
         failover_timeout=_seconds("failover_timeout", options.get("failover_timeout", "30")),
         statement_timeout=_seconds("statement_timeout", options.get("statement_timeout", "0")) or math.inf,
-        level=level,
+        level="linearizable" if level == "lease" else level,
+        lease="&lease=auto" if "level" not in options else "&lease" if level == "lease" else "",
         replay=_switch("replay", options.get("replay", "on")),
         transaction_mode=(mode or "").upper().replace("_", " "),
         foreign_keys=_switch("foreign_keys", options["foreign_keys"]) if "foreign_keys" in options else None,

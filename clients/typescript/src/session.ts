@@ -152,8 +152,8 @@ export class Session {
     const { token = this.token, query = "", key, into = new Spool(), onlyEnds } = options;
     const edition = this.settings.edition && !onlyEnds ? `&edition=${this.settings.edition}` : "";
     const target =
-      `${this.settings.prefix}/db/session?exact&raft_index&timeout=24h&level=${this.settings.level}${edition}${query}` +
-      `&request_number=${++this.#requestNumber}${token && `&session=${token}`}`;
+      `${this.settings.prefix}/db/session?exact&raft_index&timeout=24h&level=${this.settings.level}${this.settings.lease}` +
+      `${edition}${query}&request_number=${++this.#requestNumber}${token && `&session=${token}`}`;
     const body = statements.length > 0 ? `[${statements.map(({ json }) => json)}]` : "";
     const failure = await this.#cluster.send(deadline, this.#link, { target, body, key, into }).catch(asError);
     if (failure instanceof StaleToken) this.#cluster.leave(deadline.node, this.#link);

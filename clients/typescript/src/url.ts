@@ -26,6 +26,7 @@ export interface Settings {
   failoverTimeoutMs: number;
   statementTimeoutMs: number; // 0: none
   level: string;
+  lease: string; // appended to the level. An older node ignores it, but would take the level "lease" for "weak"
   replay: boolean;
   foreignKeys: boolean;
   foreignKeysAfterScript: string;
@@ -55,7 +56,7 @@ export function parseUrl(url: string): Settings {
     tlsFiles: secure ? JSON.stringify(files) : "",
     failoverTimeoutMs: duration(options, "failover_timeout") ?? 30_000,
     statementTimeoutMs: duration(options, "statement_timeout") ?? 0,
-    level: choice(options, "level", ["linearizable", "strong", "weak", "none", "auto"]) ?? "linearizable",
+    ...levelOf(choice(options, "level", ["lease", "linearizable", "strong", "weak", "none", "auto"])),
     replay: isOn(options, "replay"),
     foreignKeys: isOn(options, "foreign_keys"),
     foreignKeysAfterScript: choice(options, "foreign_keys_after_script", ["guard", "keep", "restore"]) ?? "guard",
@@ -117,4 +118,9 @@ function duration(options: Options, name: string): number | undefined {
   });
   if (rest || !text) throw invalid(`${name} must be a number of seconds, or a duration such as 500ms, 30s or 5m`);
   return Math.min(total, TIMER_MAX_MS);
+}
+
+function levelOf(chosen: string | undefined): Pick<Settings, "level" | "lease"> {
+  if (chosen !== undefined && chosen !== "lease") return { level: chosen, lease: "" };
+  return { level: "linearizable", lease: chosen ? "&lease" : "&lease=auto" };
 }

@@ -194,6 +194,8 @@ void put_stages(Exposition& out, const store::Store& store) {
   out.times(stats.apply);
   out.histogram("rqlite_raft_read_index_seconds", "Time a linearizable read waits for a quorum to confirm the leader.");
   out.times(stats.read_index);
+  out.counter("rqlite_raft_lease_reads_total", "Reads that the leader's lease confirmed, without a quorum round.",
+              stats.lease_reads.value());
   out.counter("rqlite_raft_groups_total", "Log entries with batched writes proposed by this node.",
               stats.groups.value());
   out.counter("rqlite_raft_proposals_total", "Writes proposed by this node.", stats.proposals.value());

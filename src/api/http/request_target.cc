@@ -77,10 +77,17 @@ pb::Request::Level level_of(const std::string* text) {
   if (text == nullptr) return pb::Request::WEAK;
   const std::string lower = lower_case(*text);
   if (lower == "none") return pb::Request::NONE;
-  if (lower == "linearizable") return pb::Request::LINEARIZABLE;
+  if (lower == "linearizable" || lower == "lease") return pb::Request::LINEARIZABLE;
   if (lower == "strong") return pb::Request::STRONG;
   if (lower == "auto") return pb::Request::AUTO;
   return pb::Request::WEAK;
+}
+
+// Drivers send `level=linearizable&lease`, because an older node would take `level=lease` for `weak`.
+command::Lease lease_of(const std::string* level, const std::string* lease) {
+  if (level != nullptr && equal_but_case(*level, "lease")) return command::Lease::Yes;
+  if (lease == nullptr) return command::Lease::No;
+  return lease->empty() ? command::Lease::Yes : *lease == "auto" ? command::Lease::FromEdition2 : command::Lease::No;
 }
 
 // In the order in which rqlite v10 checks.
@@ -126,6 +133,7 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   out.scrub = flag("scrub");
   if (const std::string* node = pairs.find("trust")) out.trust = *node;
   out.level = level_of(pairs.find("level"));
+  out.options.lease = lease_of(pairs.find("level"), pairs.find("lease"));
   const auto text = [&](std::string_view key) {
     const std::string* value = pairs.find(key);
     return value == nullptr ? std::string() : *value;

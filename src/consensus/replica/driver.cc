@@ -3,6 +3,7 @@
 //   4. Messages that depend on the disk wait for persisted() of their Ready or a later one, and no longer.
 //   5. Driver and engine act on the same membership. One that an entry brought is durable before: after a crash the
 //      entry may be gone from what is replayed.
+//   6. A new leader does not commit its first entry before commits_from().
 #include "replica/driver.h"
 
 #include <algorithm>
@@ -572,6 +573,10 @@ void Driver::step(std::vector<raft::Message>&& messages) {
       continue;
     }
     note_contact(message, now_);
+    if (delays(message)) {
+      delayed_.push_back(std::move(message));
+      continue;
+    }
     // A split vote would cost an election timeout. Only one of two rivals retries, so they cannot collide again.
     const bool from_rival = message.type == raft::MessageType::RequestVote &&
                             engine_->role() == raft::Role::Candidate && message.term == engine_->term();
@@ -658,6 +663,7 @@ void Driver::on_role() {
   if (won || lost) {
     deferral_ = {};
     in_flight_ = {};
+    reset_leases(won);
   }
   if (won) {
     term_start_ = status.last_index;
@@ -840,12 +846,13 @@ void Driver::run(SteadyTime now) {
     campaign_at_.reset();
     if (!engine_->leader()) check(engine_->campaign());
   }
+  if (commits_from_ && now >= *commits_from_) end_lease_wait();
   advance_conf_waits(now);
   advance_transfer(now);
   carry_out();
   run_holds(ticks);
   propose_groups();
-  reads_.issue(*engine_, leads(), now);
+  reads_.issue(*engine_, leads(), now, clock_.wall());
   carry_out();
   if (broken_) return stand_still(now);
   if (std::vector<raft::Message> due = deferral_.take_due(now); !due.empty()) outputs_.send(std::move(due));
@@ -859,6 +866,7 @@ void Driver::stand_still(SteadyTime now) {
   campaign_at_.reset();
   held_until_.reset();
   deferral_ = {};
+  reset_leases(false);
   fail_all(*broken_);
   const bool alone = conf_.voters == std::vector{self_} && conf_.voters_outgoing.empty();
   if (alone || std::exchange(stood_down_, true)) return;
@@ -883,7 +891,7 @@ SteadyTime Driver::next_deadline() const {
   const bool polls = transfer_ && !transfer_->started && leads();  // the apply thread does not report its progress
   return std::min({polls ? now_ + kTransferPoll : SteadyTime::max(), next_tick_,
                    campaign_at_.value_or(SteadyTime::max()), held_until_.value_or(SteadyTime::max()),
-                   deferral_.next_deadline()});
+                   commits_from_.value_or(SteadyTime::max()), deferral_.next_deadline()});
 }
 
 void Driver::log_failed(const Error& error) {
@@ -928,6 +936,7 @@ Result<> Driver::check_invariants() const {
   if (!after_persist_.empty() && after_persist_.begin()->first <= covered())
     return broken("4: messages wait for a Ready that is on disk");
   if (!(conf_ == status.conf_state)) return broken("5: the engine has another membership");
+  if (commits_from_ && leads() && status.own_term_committed) return broken("6: a commit during the wait for leases");
   return feeding_.check_invariants();
 }
 

@@ -32,6 +32,7 @@
 #include "replica/outputs.h"
 #include "replica/pace.h"
 #include "replica/proposals.h"
+#include "replica/read_lease.h"
 #include "replica/read_rounds.h"
 #include "replica/slow_disk.h"
 #include "replica/stats.h"
@@ -50,6 +51,7 @@ struct Timing {
   // After an election timeout without an entry, the driver runs, and a leader sends heartbeats, only every so many
   // ticks. It must be less than half of the lease. 1: an idle group is like any other.
   int idle_ticks = 1;
+  std::chrono::milliseconds lease_wait = kLeaseWait;  // only tests change it
 };
 
 using ConfDone = std::function<void(Result<>)>;
@@ -84,7 +86,8 @@ class Driver {
   void read_index(ReadDone done, SteadyTime deadline);
   // Done when all writes that were acknowledged before the call are applied, so it does not wait for a long one.
   // `follower`: 0, or the member that asks. It must discard the result unless it is in this leader's term afterward.
-  void confirm_query(ReadDone done, SteadyTime deadline, RaftId follower = {});
+  void confirm_query(ReadDone done, SteadyTime deadline, RaftId follower = {},
+                     Confirmation confirmation = Confirmation::Quorum);
   void step(std::vector<raft::Message>&& messages);
   void persisted(std::uint64_t engine, std::uint64_t ready_number);  // of an engine that was replaced: ignored
   void restored(Index index);
@@ -150,6 +153,8 @@ class Driver {
   // Leader: when each peer was heard last; those that were never heard are not in it.
   const std::unordered_map<RaftId, SteadyTime>& contacts() const { return contacts_; }
   SteadyTime led_since() const { return led_since_; }
+  // A new leader commits nothing before this time, because its predecessor may have a lease. nullopt: it does not wait.
+  std::optional<SteadyTime> commits_from() const { return commits_from_; }
 
   // Errc::Internal says which invariant of driver.cc or its parts doesn't hold. For tests and simulation, between any
   // two calls; takes time in proportion to what waits.
@@ -175,6 +180,10 @@ class Driver {
   void run_holds(bool tick);
   void add_read(TimedRead&& read);
   bool is_quorum_with(RaftId follower) const;
+  bool use_lease();
+  void reset_leases(bool won);
+  bool delays(const raft::Message& message) const;
+  void end_lease_wait();
   void on_confirmed(const raft::ReadState& read);
   void serve_reads(Index index, std::vector<TimedRead>&& reads);
   void carry_out();
@@ -239,6 +248,9 @@ class Driver {
 
   Feeding feeding_;
   ReadRounds reads_;
+  ReadLease lease_;
+  std::optional<SteadyTime> commits_from_;
+  std::vector<raft::Message> delayed_;  // until then
   std::optional<Index> term_start_;  // leader: its first entry
   struct Lag {                       // reads have found the state machine at this index, before the commit index
     Index applied;

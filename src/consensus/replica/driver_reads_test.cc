@@ -81,5 +81,83 @@ TEST_F(Queries, SlowRoundsOverlapAndConfirmOnlyEarlierReads) {
   EXPECT_EQ(outputs.served.size(), 2U);
 }
 
+class Leases : public Queries {
+ protected:
+  void obtain(std::chrono::nanoseconds round_trip = 0ns) {
+    query();
+    confirm(engine->read_contexts.back(), round_trip);
+  }
+  bool has_lease() {
+    const std::size_t before = outputs.served.size();
+    driver.confirm_query([](const Result<Index>&) {}, clock.now() + 2s, {}, Confirmation::LeaseOrQuorum);
+    return outputs.served.size() > before;
+  }
+};
+
+TEST_F(Leases, LastFromTheStartOfTheRoundAndOnlyOnRequest) {
+  elect(5);
+  EXPECT_FALSE(has_lease());
+  obtain(20ms);
+  EXPECT_TRUE(needs_round(0));
+  clock.advance(29ms);
+  EXPECT_TRUE(has_lease());
+  clock.advance(1ms);
+  EXPECT_FALSE(has_lease()) << "although the driver has not run since";
+}
+
+TEST_F(Leases, AreRenewedOnceAndOnlyByReads) {
+  elect(5);
+  obtain();
+  engine->read_contexts.clear();
+  run(24ms);
+  EXPECT_TRUE(has_lease());
+  run(2ms);
+  EXPECT_TRUE(engine->read_contexts.empty());
+  for (int i = 0; i < 3; ++i) {
+    EXPECT_TRUE(has_lease());
+    run();
+  }
+  ASSERT_EQ(engine->read_contexts.size(), 1U);
+  confirm(engine->read_contexts.back());
+  run(49ms);
+  EXPECT_TRUE(has_lease());
+}
+
+TEST_F(Leases, EndWithTheTermAndBeforeAMembershipChange) {
+  elect(5);
+  obtain();
+  become(raft::Role::Leader, 1, 3);
+  EXPECT_FALSE(has_lease());
+  obtain();
+  EXPECT_TRUE(has_lease());
+  driver.remove("n3", clock.now() + 1s, note_conf());
+  EXPECT_FALSE(has_lease());
+}
+
+TEST_F(Leases, ANewLeaderWaits) {
+  elect(4);
+  EXPECT_EQ(driver.commits_from(), clock.now() + kLeaseWait);
+  run(64ms);
+  EXPECT_EQ(driver.next_deadline(), clock.now() + 1ms);
+  run(1ms);
+  EXPECT_FALSE(driver.commits_from());
+}
+
+TEST_F(Leases, TheOnlyVoterDoesNotWait) {
+  record.base_conf.voters = {RaftId{1}};
+  elect(4);
+  EXPECT_FALSE(driver.commits_from());
+}
+
+TEST(ReadLease, EitherClockEndsIt) {
+  const LeaseTime began{SteadyTime(1h), WallTime(1h)};
+  ReadLease lease;
+  lease.extend(began);
+  EXPECT_EQ(lease.left({began.steady + 10ms, began.wall + 20ms}), 30ms);
+  EXPECT_LE(lease.left({began.steady, began.wall + 1s}), 0ms) << "the machine was suspended";
+  EXPECT_LE(lease.left({began.steady + 1s, began.wall}), 0ms);
+  EXPECT_LE(lease.left({began.steady, began.wall - 1s}), 0ms) << "the clock was set back";
+}
+
 }  // namespace
 }  // namespace rq::replica::test

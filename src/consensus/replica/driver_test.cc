@@ -538,6 +538,7 @@ TEST_F(DriverTest, AChangeOfARecoveredClustersPastHasNoEffect) {
 
 TEST_F(DriverTest, ALearnerThatCaughtUpBecomesAVoter) {
   lead();
+  run(kLeaseWait);
   engine->now.own_term_committed = true;
   engine->now.last_index = Index{200};
   have_peers({{.id = RaftId{3}, .match = Index{135}, .learner = true}});

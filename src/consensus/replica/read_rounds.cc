@@ -26,7 +26,7 @@ void ReadRounds::add(TimedRead&& read) {
   waiting_.push_back(std::move(read));
 }
 
-void ReadRounds::issue(raft::RaftEngine& engine, bool leads, SteadyTime now) {
+void ReadRounds::issue(raft::RaftEngine& engine, bool leads, SteadyTime now, WallTime wall) {
   const auto late = [now](auto& read) {
     if (now < read.deadline) return false;
     read.done(fail(Errc::Timeout, "timeout waiting for leadership confirmation"));
@@ -44,7 +44,7 @@ void ReadRounds::issue(raft::RaftEngine& engine, bool leads, SteadyTime now) {
   if (waiting_.empty() || issued_.size() >= overlap_.rounds_max() || !leads) return;
   const std::uint64_t number = ++context_;
   if (!engine.read_index(context_bytes(number))) return;  // before the own-term commit: held, tried again
-  issued_.emplace(number, Round{std::exchange(waiting_, {}), now + kReissue, now});
+  issued_.emplace(number, Round{std::exchange(waiting_, {}), now + kReissue, {now, wall}});
 }
 
 std::optional<ReadRounds::Round> ReadRounds::answered(const raft::ReadState& answer, SteadyTime now) {
@@ -52,7 +52,7 @@ std::optional<ReadRounds::Round> ReadRounds::answered(const raft::ReadState& ans
   if (round == issued_.end() || round->first > context_number(answer.context)) return std::nullopt;
   std::optional<Round> served = std::move(round->second);
   issued_.erase(round);
-  overlap_.round_took(now - served->issued);
+  overlap_.round_took(now - served->issued.steady);
   return served;
 }
 

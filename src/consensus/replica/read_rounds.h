@@ -16,6 +16,7 @@
 #include "raft/engine.h"
 #include "replica/outputs.h"
 #include "replica/overlap.h"
+#include "replica/read_lease.h"
 
 namespace rq::replica {
 
@@ -23,15 +24,17 @@ class ReadRounds {
  public:
   struct Round {
     std::vector<TimedRead> reads;
-    SteadyTime reissue_at, issued;
+    SteadyTime reissue_at;
+    LeaseTime issued;  // no later than its first heartbeat
   };
   explicit ReadRounds(std::size_t waiting_max) : waiting_max_(waiting_max) {}
 
   void add(TimedRead&& read);  // `done` hears Errc::Busy when too many wait
   // Tells those whose time is up, and begins a round where one is due; only the leader does.
-  void issue(raft::RaftEngine& engine, bool leads, SteadyTime now);
+  void issue(raft::RaftEngine& engine, bool leads, SteadyTime now, WallTime wall);
   // Takes a round whose reads may be served once `answer.index` is applied. nullopt: all others have begun later.
   std::optional<Round> answered(const raft::ReadState& answer, SteadyTime now);
+  bool is_idle() const { return waiting_.empty() && issued_.empty(); }
   bool overlaps() const { return overlap_.rounds_max() > 1; }
   void fail_all(const Error& error);
 

@@ -126,6 +126,7 @@ class Replica::Shell final : public Outputs {
     const bool leads = status.role == raft::Role::Leader;
     if (leads && !replica_.leader_.load(std::memory_order_relaxed))
       replica_.own_term_start_.store(status.last_index.value, std::memory_order_relaxed);
+    replica_.commits_from_ = replica_.driver_->commits_from().value_or(SteadyTime());
     if (!leads) replica_.serves_weak_.store(false, std::memory_order_release);
     replica_.leader_.store(leads, std::memory_order_release);
     replica_.leader_id_.store(status.leader.value, std::memory_order_release);
@@ -321,8 +322,8 @@ void Replica::handle(RaftInput& input) {
                  [&](std::vector<raft::Message>& messages) { driver_->step(std::move(messages)); },
                  [&](Persisted& done) { driver_->persisted(done.engine, done.ready); },
                  [&](Read& read) {
-                   if (read.is_query) return driver_->confirm_query(std::move(read.done), read.deadline, read.follower);
-                   driver_->read_index(std::move(read.done), read.deadline);
+                   if (!read.is_query) return driver_->read_index(std::move(read.done), read.deadline);
+                   driver_->confirm_query(std::move(read.done), read.deadline, read.follower, read.confirmation);
                  },
                  [&](Work& work) { work(*driver_); },
                  [&](Fetched& fetched) { driver_->fetched(fetched.peer, std::move(fetched.entries)); },
@@ -429,8 +430,8 @@ void Replica::read_index(ReadDone done, SteadyTime deadline) {
   post_read({.done = std::move(done), .deadline = deadline});
 }
 
-void Replica::confirm_query(ReadDone done, SteadyTime deadline, RaftId follower) {
-  post_read({.done = std::move(done), .deadline = deadline, .is_query = true, .follower = follower});
+void Replica::confirm_query(ReadDone done, SteadyTime deadline, RaftId follower, Confirmation confirmation) {
+  post_read({std::move(done), deadline, /*is_query=*/true, follower, confirmation});
 }
 
 void Replica::post_read(Read&& read) {

@@ -105,7 +105,8 @@ class Replica {
   // In this order and at one moment, so that they share an entry if they fit. Each may still fail alone.
   void propose(std::vector<Proposal>&& proposals);
   void read_index(ReadDone done, SteadyTime deadline);  // these two: as in Driver
-  void confirm_query(ReadDone done, SteadyTime deadline, RaftId follower = {});
+  void confirm_query(ReadDone done, SteadyTime deadline, RaftId follower = {},
+                     Confirmation confirmation = Confirmation::Quorum);
   void wait_applied(Index index, SteadyTime deadline, ReadDone done);
   // What confirm_query() does not wait for, although no client waits for it either: these, and inherited entries.
   bool has_abandoned_writes() const { return has_inherited_entries() || !abandoned_writes().empty(); }
@@ -180,6 +181,8 @@ class Replica {
   bool may_serve_weak() const;
   // The same, and nobody else can lead: no majority need be asked.
   bool leads_alone() const { return only_voter_.load(std::memory_order_acquire) && may_serve_weak(); }
+  // A new leader whose predecessor may still have a lease.
+  bool awaits_leases() const { return clock_.now() < commits_from_.load(); }
   RaftId leader() const { return RaftId{leader_id_.load(std::memory_order_acquire)}; }
   Index applied() const { return Index{applied_.load(std::memory_order_acquire)}; }
   // The last applied entry whose proposers this process has told its result. No leader can stop it or an earlier one.
@@ -224,6 +227,7 @@ class Replica {
     SteadyTime deadline;
     bool is_query = false;
     RaftId follower;
+    Confirmation confirmation = Confirmation::Quorum;
   };
   struct Restored {
     Index index;
@@ -340,6 +344,7 @@ class Replica {
   std::atomic<SteadyTime::rep> raft_passed_{0};  // when the raft thread was seen last
   std::atomic<std::uint64_t> leader_id_{0}, applied_{0}, applied_term_{0}, term_{0}, commit_{0}, start_target_{0};
   std::atomic<std::uint64_t> acknowledged_{0};
+  std::atomic<SteadyTime> commits_from_{};
   std::atomic<SteadyTime::rep> leader_contact_{0};  // 0: never
   std::atomic<bool> log_is_full_{false};
   std::atomic<std::uint64_t> handed_over_{0};       // newest entry on its way to the apply thread

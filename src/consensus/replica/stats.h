@@ -14,6 +14,7 @@ struct Stats {
   Histogram read_index;                    // a batch of linearizable reads: until a majority confirmed the leader
   Counter groups, proposals, group_bytes;  // what went into the log here, as leader
   Counter entries_applied;
+  Counter lease_reads;
   Counter elections;  // begun here
   Counter last_apply_us, last_read_index_us;
   Counter expired;  // proposals that found no place in the log in time

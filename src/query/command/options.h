@@ -9,6 +9,9 @@
 
 namespace rq::command {
 
+// Whether a leader's lease may confirm a linearizable read, instead of a quorum. Nodes exchange these numbers.
+enum class Lease : std::uint8_t { No = 0, Yes = 1, FromEdition2 = 2 };
+
 struct Options {
   std::chrono::nanoseconds freshness{0};  // 0: no limit
   std::chrono::nanoseconds linearizable_timeout = std::chrono::seconds(10);
@@ -21,6 +24,7 @@ struct Options {
   Term term;               // a write may enter the log, and a transaction may be opened, only in this one; 0: in any
   std::uint32_t step = 0;  // its number among the requests of its transaction, from 1; 0: not checked
   std::uint64_t cancel_key = 0;  // its client's secret for sql::Statements::interrupt(); 0: none
+  Lease lease = Lease::No;
   bool freshness_strict = false;
   // The client numbers its requests and retries them itself (docs/design/0028-drivers.md). If it disconnects, a write
   // that still waits is withdrawn.

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "command/options.h"
 #include "ledger/ledger.h"
 #include "sql/shared_settings.h"
 #include "sql/tuning.h"
@@ -79,7 +80,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //  21: pb::Request.erases_responses.
 //  22: PRAGMA edition; pb::Request.may_set_edition; pb::Session.edition; ANALYZE beside extensions.
 //  23: a row change fires no trigger, and can be one of an FTS5 table.
-inline constexpr std::uint32_t kNewestApplyRules = 23;
+//  24: every new leader waits for the read lease of its predecessor.
+inline constexpr std::uint32_t kNewestApplyRules = 24;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -130,12 +132,17 @@ inline constexpr std::uint32_t kRowLocks = 20;             // the first with PRA
 inline constexpr std::uint32_t kErasedResponses = 21;      // the first that knows pb::Request.erases_responses
 inline constexpr std::uint32_t kEditions = 22;             // the first with PRAGMA edition
 inline constexpr std::uint32_t kRowTriggers = 23;          // the first with row locks beside triggers and FTS5
+inline constexpr std::uint32_t kReadLeases = 24;           // the first whose members all know replica/read_lease.h
 
 // The database's edition decides foreign_keys and row_locks, unless they are explicit: set for the whole database, by a
 // PRAGMA or when it was created.
 std::uint32_t edition(const ledger::Registers& registers);
 void set_edition(ledger::Registers& registers, std::uint32_t edition);
 inline bool has_table_locks(const ledger::Registers& registers) { return edition(registers) >= 2; }
+inline bool permits_lease(const ledger::Registers& registers, command::Lease wanted) {
+  return apply_rules(registers) >= kReadLeases &&
+         (wanted == command::Lease::Yes || (wanted == command::Lease::FromEdition2 && edition(registers) >= 2));
+}
 enum class EditionDefault : std::uint8_t { ForeignKeys, RowLocks };
 bool is_explicit(const ledger::Registers& registers, EditionDefault setting);
 void make_explicit(ledger::Registers& registers, EditionDefault setting);  // does nothing before kEditions

@@ -10,6 +10,7 @@
 #include "sql/short_reads.h"
 #include "store/proposal_bytes.h"
 #include "store/store.h"
+#include "transaction/leadership_check.h"
 #include "transaction/transactions.h"
 
 namespace rq::store {
@@ -120,8 +121,8 @@ void Store::read_weak(const std::shared_ptr<SqlJob>& job) {
   if (replica_->may_serve_weak()) return read_now(job);
   // A long write of the last leader must not block reads. The caller retries after NotReady.
   const replica::Holds::Held held = replica_->holds().held();
-  if (held == replica::Holds::Held::Next) return read_now(job);
-  if (held == replica::Holds::Held::Other) return job->finish(fail(Errc::NotReady));
+  if (held == replica::Holds::Held::Next && !replica_->awaits_leases()) return read_now(job);
+  if (held != replica::Holds::Held::Nothing) return job->finish(fail(Errc::NotReady));
   // Just elected: what was acknowledged before is shown only when the own term's first entry is applied (ReadIndex
   // waits for it).
   read_linearizable(job);
@@ -146,7 +147,7 @@ void Store::read_linearizable(const std::shared_ptr<SqlJob>& job) {
         if (!index || (*index >= commit && !replica_->has_inherited_entries())) return read(index);
         transactions_->abandoned_writes().wait(job->request, deadline, read);
       },
-      deadline);
+      deadline, {}, transaction::confirmation_for(job->options, settings()));
 }
 
 // Asked behind the read: it may have met pages that were lost meanwhile.

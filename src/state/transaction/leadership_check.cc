@@ -2,9 +2,15 @@
 
 #include <utility>
 
+#include "executor/settings.h"
 #include "replica/holds.h"
 
 namespace rq::transaction {
+
+replica::Confirmation confirmation_for(const command::Options& options, const ledger::Registers& settings) {
+  return executor::permits_lease(settings, options.lease) ? replica::Confirmation::LeaseOrQuorum
+                                                          : replica::Confirmation::Quorum;
+}
 
 bool LeadershipCheck::is_confirmed() const {
   if (ground_.replica.leads_alone()) return true;
@@ -41,7 +47,8 @@ void LeadershipCheck::ask(std::shared_ptr<void> owner, Mode mode) {
     const bool only_lags = !index && index.error().cause == Cause::NotApplied && term &&
                            term == replica.applied_term() && term == replica.holds().leader_term();
     if (only_lags) index = replica.applied();
-    if (index && *index >= commit) ground_.current_as_of = asked;  // for all that were open by then
+    // It counts for all transactions that were open by then, so it must not depend on clocks.
+    if (index && *index >= commit && confirmation_ == replica::Confirmation::Quorum) ground_.current_as_of = asked;
     std::unique_lock lock(mutex_);
     stage_ = index ? Stage::Confirmed : Stage::Unknown;  // an error that nobody awaits would be outdated later
     const auto done = std::exchange(done_, nullptr);
@@ -49,7 +56,7 @@ void LeadershipCheck::ask(std::shared_ptr<void> owner, Mode mode) {
     if (done) done(index ? Result<>() : fail(index.error()));
   };
   if (mode == Mode::ReadOnly || !ground_.gate.may_change_schema())
-    return replica.confirm_query(std::move(confirmed), asked + timeout_);
+    return replica.confirm_query(std::move(confirmed), asked + timeout_, {}, confirmation_);
   replica.read_index(std::move(confirmed), asked + timeout_);
 }
 

@@ -12,15 +12,20 @@
 
 #include "base/clock.h"
 #include "base/result.h"
+#include "command/options.h"
+#include "replica/read_lease.h"
 #include "transaction/ground.h"
 #include "transaction/machine.h"
 
 namespace rq::transaction {
 
+replica::Confirmation confirmation_for(const command::Options& options, const ledger::Registers& settings);
+
 class LeadershipCheck {
  public:
-  LeadershipCheck(Ground& ground, SteadyTime opened, std::chrono::nanoseconds timeout)
-      : ground_(ground), opened_(opened), timeout_(timeout) {}
+  LeadershipCheck(Ground& ground, SteadyTime opened, const command::Options& options)
+      : ground_(ground), opened_(opened), timeout_(options.linearizable_timeout),
+        confirmation_(confirmation_for(options, ground.settings())) {}
 
   [[nodiscard]] bool is_confirmed() const;
   // Begins a check, unless one is in progress or not needed. `owner` keeps this object alive.
@@ -35,6 +40,7 @@ class LeadershipCheck {
   Ground& ground_;
   const SteadyTime opened_;
   const std::chrono::nanoseconds timeout_;
+  const replica::Confirmation confirmation_;
   mutable std::mutex mutex_;  // guards the rest
   Stage stage_ = Stage::Unknown;
   std::function<void(const Result<>&)> done_;

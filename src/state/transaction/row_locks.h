@@ -32,7 +32,7 @@ class RowLocks {
   LockTable& table() { return table_; }
   executor::RowidCounters& rowids() { return rowids_; }
   const ExclusiveUses& exclusive_uses() const { return exclusive_uses_; }
-  // Null, and not counted, if row locks are off or the schema has an obstacle: the exclusive lock is then the usual one.
+  // Null, and not counted, if row locks are off or the schema has an obstacle: the write lock is then the usual one.
   [[nodiscard]] ExclusiveUses::Handle note_exclusive_lock(const ledger::Registers& settings, const Gate::Mark& now,
                                                           ExclusiveUses::Reason reason, std::string user,
                                                           const pb::Request& request);

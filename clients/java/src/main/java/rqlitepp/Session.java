@@ -129,8 +129,9 @@ final class Session {
     }
 
     private Reply request(Deadline deadline, String body, String session, String query, String key) throws Failure {
-        String target = settings.prefix + "/db/session?exact&raft_index&timeout=24h&level=" + settings.level + query
-                + "&request_number=" + ++requestNumber + (session.isEmpty() ? "" : "&session=" + session);
+        String target = settings.prefix + "/db/session?exact&raft_index&timeout=24h&level=" + settings.level
+                + settings.lease + query + "&request_number=" + ++requestNumber
+                + (session.isEmpty() ? "" : "&session=" + session);
         Reply reply = null;
         try (Spool response = cluster.send(deadline, target, body, key)) {
             reply = Reply.parse(response, requestNumber, transaction != null && transaction.canRecord(response.size()));

@@ -46,6 +46,8 @@ final class Settings {
     /** Zero: none. */
     final Duration statementTimeout;
     final String level;
+    /** Appended to the level. An older node ignores it, but would take the level "lease" for "weak". */
+    final String lease;
     final String transactionMode;
     final boolean replay;
     /** Null: as the database has it. */
@@ -83,7 +85,9 @@ final class Settings {
         }
         failoverTimeout = duration("failover_timeout", "30");
         statementTimeout = duration("statement_timeout", "0");
-        level = choice("level", "linearizable", "strong", "weak", "none", "auto");
+        String chosen = choice("level", "lease", "linearizable", "strong", "weak", "none", "auto");
+        level = chosen.equals("lease") ? "linearizable" : chosen;
+        lease = !options.containsKey("level") ? "&lease=auto" : chosen.equals("lease") ? "&lease" : "";
         options.computeIfPresent("transaction_mode", (name, value) -> value.replace(' ', '_'));
         transactionMode =
                 choice("transaction_mode", "deferred", "immediate", "exclusive", "concurrent", "read_committed");
