@@ -10,6 +10,7 @@ class Meeting {
  public:
   void arrange() { there_.store(0); }                                  // before the question
   [[nodiscard]] bool is_second() { return there_.fetch_add(1) == 1; }  // each of the two asks once, when it is there
+  [[nodiscard]] bool has_answer() const { return there_.load() != 0; }  // for the asker, before its is_second()
 
  private:
   std::atomic<int> there_{0};

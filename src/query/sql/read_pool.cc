@@ -7,7 +7,6 @@
 namespace rq::sql {
 namespace {
 constexpr auto kLongRead = std::chrono::milliseconds(50);
-constexpr std::size_t kIdleKept = 64;  // connections that nobody uses, for a while
 constexpr const char* kNoConnection = "all read connections are in use; retry later";
 }  // namespace
 
@@ -62,7 +61,7 @@ void ReadPool::give_back(std::unique_ptr<Reader> reader, const std::string& user
     const bool current = place->exchanges == exchanges_;
     in_use_.erase(place);
     connections_.remove(user);
-    if (current && idle_.size() < kIdleKept && !stopping_)
+    if (current && !stopping_)
       idle_.push_back({std::move(reader), options_.reader.clock->now()});
     else
       surplus = std::move(reader);
@@ -229,10 +228,15 @@ void ReadPool::run(Waiting&& waiting, Result<std::unique_ptr<Reader>>&& reader, 
   if (reader) give_back(*std::move(reader), user);
 }
 
+void ReadPool::keep_spares(Spares spares) {
+  const std::lock_guard lock(mutex_);
+  spares_ = spares;
+}
+
 void ReadPool::drop_unused(SteadyTime since, std::size_t keep) {
   std::vector<Idle> closed;
   const std::lock_guard lock(mutex_);
-  while (idle_.size() > keep && idle_.front().since < since) {
+  while (idle_.size() > keep && idle_.front().since < since && !spares_.includes(idle_.size(), idle_.front().since)) {
     closed.push_back(std::move(idle_.front()));
     idle_.pop_front();
   }

@@ -91,6 +91,12 @@ class ReadPool {
   // long read goes on.
   bool drain(std::chrono::milliseconds within);
   void admit();
+  struct Spares {  // the newest unused connections, which drop_unused() leaves open whatever its arguments
+    std::size_t count = 0;
+    SteadyTime used_since;
+    bool includes(std::size_t nth_newest, SteadyTime used) const { return nth_newest <= count && used >= used_since; }
+  };
+  void keep_spares(Spares spares);
   void drop_unused(SteadyTime since, std::size_t keep = 8);  // closes connections that nobody has used since then
   void interrupt();                                          // what runs now
   void stop();
@@ -136,6 +142,7 @@ class ReadPool {
     SteadyTime since;
   };
   std::deque<Idle> idle_;  // the one that was used last is at the end
+  Spares spares_;
   struct InUse {
     Reader* reader;           // null: it is being opened
     std::uint64_t exchanges;  // at that time

@@ -68,9 +68,7 @@ struct Ground : Surroundings {
   TransactionCounts counts{};
   // All writes that were acknowledged before this time have been applied here.
   std::atomic<SteadyTime> current_as_of{SteadyTime::min()};
-  // The memory of one connection's copy of the schema, as last measured.
-  std::atomic<std::int64_t> schema_version{-1};
-  std::atomic<std::size_t> schema_bytes{0};
+  std::atomic<std::int64_t> schema_version{-1};  // that Views::set_schema() was last told
 };
 
 }  // namespace rq::transaction

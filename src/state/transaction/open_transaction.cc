@@ -247,7 +247,7 @@ bool OpenTransaction::step() {
     until_ = started_ + allowance_.lifetime;
   }
   if (turn_ && !machine_.has_lock()) leave_turn();
-  if (row_locks_ && !machine_.has_snapshot()) workspace_.release();
+  if (row_locks_) follow_snapshot();
   locks_rows_.store(machine_.locks_rows(), std::memory_order_relaxed);
   if (is_aborted() && machine_.state() < State::Committing) machine_.abort({});
   switch (machine_.state()) {
@@ -412,6 +412,7 @@ bool OpenTransaction::lock_tables() {
     };
     turn_->hold(tables, workspace_.mark(), std::move(told),
                 machine_.locks_rows() && row_locks_->has_locking_clause());
+    if (!meeting_.has_answer() && must_share_view()) workspace_.release();
   });
 }
 
@@ -496,7 +497,8 @@ bool OpenTransaction::pin() {
   if (!machine_.has_lock() && !ground_.slots.take(this, user_)) return wait_for_slot();
   if (!workspace_.reserve_connections(machine_.mode()) && !machine_.has_lock()) return abort(overloaded(kNoMemory));
   const auto reader = machine_.locks_rows() ? WalLimit::Reader::Other : WalLimit::Reader::Transaction;
-  if (thread_ == Thread::Network && ground_.wal_limit.admits(reader)) {
+  const bool stays = thread_ == Thread::Network && (is_short_ || machine_.mode() == Mode::ReadOnly);
+  if (stays && workspace_.can_pin_quickly(machine_.mode()) && ground_.wal_limit.admits(reader)) {
     if (Result<sql::PinnedRead> pinned = ground_.pool.pin_for(user_)) {
       workspace_.set_reader(std::make_shared<sql::PinnedRead>(*std::move(pinned)));
       reads_ = true;
@@ -803,7 +805,7 @@ bool OpenTransaction::finish() {
   set_working(false);
   if (machine_.writes() == 0) workspace_.measure_schema();
   if (!workspace_.reader()) leadership_.begin(shared_from_this(), machine_.mode());  // for its first statement
-  if (!ground_.wal_limit.admits(WalLimit::Reader::Other)) release_snapshot();
+  if (!ground_.wal_limit.admits(WalLimit::Reader::Other) || must_share_view()) release_snapshot();
   command::Outcome outcome = std::move(outcome_);
   const command::Counters counters = counters_;
   std::unique_lock lock(mutex_);

@@ -122,6 +122,8 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool has_room_for(const pb::Statement& text);
   void take_connection();
   void release_snapshot();
+  bool must_share_view();
+  void follow_snapshot();
   bool waits_again(const Error& why) const;
   bool misses_abandoned_write();
   bool fetch_rows();

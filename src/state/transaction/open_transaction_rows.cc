@@ -7,7 +7,6 @@
 namespace rq::transaction {
 namespace {
 
-constexpr std::size_t kShortRowLogBytes = 64U << 10;  // a network thread may apply so much to a new view
 constexpr std::size_t kRowLogBytesWithTableLocks = 64U << 20;
 
 }  // namespace
@@ -57,6 +56,17 @@ void OpenTransaction::release_snapshot() {
   if (!machine_.locks_rows() || !machine_.has_snapshot()) return;
   machine_.release_snapshot();
   workspace_.release();
+}
+
+// Before it waits for its client or for tables. In the second case, another thread may be changing the machine.
+bool OpenTransaction::must_share_view() {
+  return locks_rows_ && workspace_.view() != nullptr && !workspace_.keep_view(*row_locks_);
+}
+
+// If either the machine or the workspace has given up the snapshot, the other follows.
+void OpenTransaction::follow_snapshot() {
+  if (machine_.is_in_statement() && machine_.has_snapshot() && !workspace_.reader()) machine_.repeat();
+  if (!machine_.has_snapshot()) workspace_.release();
 }
 
 // The mutex keeps the next request away.

@@ -19,7 +19,6 @@ namespace {
 
 constexpr auto kEndedKept = std::chrono::minutes(5);
 constexpr std::size_t kEndedMax = 20'000;
-constexpr std::chrono::milliseconds kViewsKept{10'000};
 constexpr auto kTrialTime = std::chrono::seconds(1);  // commits to its tables can wait for a trial run
 
 constexpr std::string_view kUnknown =
@@ -412,8 +411,7 @@ SteadyTime Transactions::look() {
     for (const auto& transaction : open) transaction->end_for_wal_limit(now);
   next = std::min(next, now + wal.look_again);  // within a quarter of a second
   end_drains(now);
-  views_.drop_unused(now - kViewsKept);
-  around_.pool.drop_unused(now - kViewsKept);
+  views_.drop_unused(around_.pool);
   return next;
 }
 

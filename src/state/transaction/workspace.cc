@@ -52,7 +52,9 @@ Result<> Workspace::renew_view() {
     RQ_TRY(sql::PinnedRead reader, ground_.pool.pin(reader_.get()));
     reader_ = std::make_shared<sql::PinnedRead>(std::move(reader));
   }
-  return begin(*view_, *reader_);
+  RQ_CHECK(begin(*view_, *reader_));
+  measure_schema();
+  return {};
 }
 
 Result<std::optional<Error>> Workspace::move_view(const Machine& machine, const executor::PrivateView::Limits& limits) {
@@ -105,6 +107,7 @@ void Workspace::release() {
   release_view();
   reader_.reset();
   connection_memory_.release();
+  if (std::exchange(has_place_, false)) ground_.views.leave_place();
 }
 
 // ---- memory
@@ -151,8 +154,25 @@ Error Workspace::lack_of_room(const pb::Statement& statement) const {
 }
 
 bool Workspace::reserve_connections(Mode mode) {
-  const std::size_t bytes = ground_.schema_bytes * (mode == Mode::ReadOnly ? 1 : 2);
+  const std::size_t bytes = ground_.views.schema_bytes() * (mode == Mode::ReadOnly ? 1 : 2);
   return bytes <= kUnreservedBytes || connection_memory_.try_resize(bytes);
+}
+
+bool Workspace::can_pin_quickly(Mode mode) const {
+  if (!ground_.views.has_large_schema()) return true;
+  const sql::ReadPool::Stats readers = ground_.pool.stats();
+  return readers.connections > readers.busy && (mode == Mode::ReadOnly || ground_.views.spares() != 0);
+}
+
+// Applying a long row log again for each statement would take quadratic time.
+bool Workspace::keep_view(const RowTransaction& rows) {
+  Views& views = ground_.views;
+  if (2 * views.schema_bytes() <= kUnreservedBytes) return true;
+  if (rows.bytes() > kShortRowLogBytes) return reserve_connections(Mode::ReadCommitted);
+  if (!views.has_memory_for_places()) return false;
+  if (!views.has_large_schema()) return true;
+  has_place_ = has_place_ || views.take_place(rows.bytes());
+  return has_place_;
 }
 
 // That takes a walk through the schema, so it is done once for each version.
@@ -164,7 +184,7 @@ void Workspace::measure_schema() {
   int bytes = 0, unused = 0;
   sqlite3_db_status(view_ ? view_->connection().handle() : reader, SQLITE_DBSTATUS_SCHEMA_USED, &bytes, &unused, 0);
   // Measured, with its pages and the overhead of malloc.
-  ground_.schema_bytes = static_cast<std::size_t>(bytes) / 2 * 5;
+  ground_.views.set_schema(version, static_cast<std::size_t>(bytes) / 2 * 5);
 }
 
 }  // namespace rq::transaction

@@ -18,6 +18,8 @@
 
 namespace rq::transaction {
 
+inline constexpr std::size_t kShortRowLogBytes = 64U << 10;  // a network thread may apply so much to a new view
+
 // Repeats the statements of `earlier` in `view`, which has just begun. Returns the conflict if a result differs.
 Result<std::optional<Error>> repeat_statements(const Machine& machine, const executor::PrivateView& earlier,
                                                executor::PrivateView& view,
@@ -38,7 +40,10 @@ class Workspace {
   [[nodiscard]] pb::Request unit(const std::string& key) const { return view_->unit(term_, key); }
   [[nodiscard]] std::size_t statements() const { return view_ ? view_->texts() : 0; }
 
-  bool reserve_connections(Mode mode);  // their copies of the schema
+  bool reserve_connections(Mode mode);                  // their copies of the schema
+  [[nodiscard]] bool can_pin_quickly(Mode mode) const;  // without parsing a large schema
+  // With row locks, before it waits. False: release() it, so that others need no new connections (views.h).
+  bool keep_view(const RowTransaction& rows);
   void set_reader(std::shared_ptr<sql::PinnedRead> reader) { reader_ = std::move(reader); }
   Result<> open_view(Mode mode);
   // A newer view replaces this one if all earlier statements have the same results in it. Otherwise it returns why.
@@ -65,6 +70,7 @@ class Workspace {
   const command::Counters begun_with_;
   std::shared_ptr<sql::PinnedRead> reader_;
   Views::View view_;
+  bool has_place_ = false;  // Views::take_place()
   Gate::Mark mark_;
   Term term_;  // of the last entry that was applied before the view's snapshot
   MemoryBudget::Reservation connection_memory_{process_budget(), MemoryBudget::Use::Transaction};
