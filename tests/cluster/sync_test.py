@@ -192,7 +192,7 @@ def test_a_part_of_the_database_that_can_not_be_read():
             assert n.request("POST", "/snapshot")[0] == 200
             wait_for(lambda: os.path.getsize(os.path.join(n.dir, "db.sqlite")) > 100000, "the checkpoint")
             line = "is quarantined and does not serve its database" if size > 1 else "no other node has a copy"
-            with failing([n], calls="pread64", paths=["db.sqlite"]):
+            with failing([n], calls="pread64,preadv2", paths=["db.sqlite"]):
 
                 def found():
                     with contextlib.suppress(ValueError):

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "sql/additions.h"
 #include "sql/heap_meter.h"
+#include "sql/short_reads.h"
 
 namespace rq::sql {
 
@@ -188,6 +189,7 @@ Connection::~Connection() {
 }
 
 Result<std::unique_ptr<Connection>> Connection::open(Purpose purpose, const OpenOptions& options) {
+  const DiskWaits waits(DiskWaits::Are::Allowed);  // a reader would go on without an extension that failed to load
   std::unique_ptr<Connection> connection(new Connection(options));
   const bool only_reads = purpose == Purpose::Reader || purpose == Purpose::Image;
   const int flags = (only_reads ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE) |

@@ -163,9 +163,10 @@ Result<PinnedRead> ReadPool::pin(Lock& lock, const std::string& user) {
   return PinnedRead(*this, std::move(reader), user);
 }
 
-Result<> ReadPool::submit_pinned(std::shared_ptr<PinnedRead> pinned, std::function<void(Reader&)> job) {
-  const std::string user = pinned->user();
-  return enqueue({.pinned = [pinned = std::move(pinned), job = std::move(job)] { job(pinned->reader()); }}, user);
+Result<> ReadPool::submit_pinned(std::shared_ptr<PinnedRead> pinned, std::function<void(Reader&)> job,
+                                 const std::string* user) {
+  const std::string name = user != nullptr ? *user : pinned->user();
+  return enqueue({.pinned = [pinned = std::move(pinned), job = std::move(job)] { job(pinned->reader()); }}, name);
 }
 
 ReadPool::Queues::iterator ReadPool::next_queue() {

@@ -71,6 +71,9 @@ class ReadPool {
   explicit ReadPool(Options options) : options_(std::move(options)) {}
   ~ReadPool() { stop(); }
 
+  // The user to name for work that is known to wait for the disk, so that it cannot take all threads from other work.
+  static std::string disk_share_of(const std::string& user) { return user + '\0'; }
+
   Result<> submit(Job job, const std::string& user = {});  // Errc::Busy, NotOpen: the job is dropped uncalled
   // Opens a read transaction on the calling thread, now; waits for nobody. Errc::Busy: no connection is free; Io ...
   // `replaces`: one that the caller holds and is about to give up. drain() waits for the caller then in any case, and
@@ -82,7 +85,8 @@ class ReadPool {
   Result<PinnedRead> pin_urgently();
   // As submit(), but whoever gets the connection keeps it for as long as he likes. Nothing is held fast yet: renew().
   Result<> submit_to_keep(KeepingJob job, const std::string& user = {});
-  Result<> submit_pinned(std::shared_ptr<PinnedRead> pinned, std::function<void(Reader&)> job);
+  Result<> submit_pinned(std::shared_ptr<PinnedRead> pinned, std::function<void(Reader&)> job,
+                         const std::string* user = nullptr);  // null: that of `pinned`
   // The database file is exchanged: between the two nobody gets a connection; those in use show the old file until they
   // are given back, and are closed then.
   void begin_exchange();

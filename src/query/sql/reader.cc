@@ -75,6 +75,7 @@ Result<std::unique_ptr<Reader>> Reader::open(const ReaderOptions& options) {
 }
 
 Result<std::unique_ptr<Connection>> Reader::connect() {
+  const DiskWaits waits(DiskWaits::Are::Allowed);  // after a failure, a tainted connection would stay in use
   const auto [version, settings] = options_.settings != nullptr ? options_.settings->get()
                                                                 : std::pair<std::uint64_t, ConnectionSettings>();
   RQ_TRY(const Extensions extensions,
@@ -248,6 +249,7 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
   } const end{*this, !options.keep_transaction};
   const HeapMeter meter(request);
   const ReadRestriction restriction(request);
+  const RefusedPages refused;
   Ran ran = Ran::Done;
   const bool transaction = request.transaction() && !options.keep_transaction;
   if (transaction) (void)connection_->run("BEGIN");
@@ -274,7 +276,7 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
     const Stop why = connection_->stopped();
     if (why == Stop::Steps || (is_short && done.error().code == Errc::TooLarge)) {
       if (long_texts_.size() >= kRememberedMax) long_texts_.clear();
-      if (statement.sql().size() <= kRememberedBytes) long_texts_.insert(statement.sql());
+      if (statement.sql().size() <= kRememberedBytes && !refused.any()) long_texts_.insert(statement.sql());
       ran = Ran::Exceeded;
       command::truncate(outcome, {});
       break;

@@ -27,10 +27,34 @@ class ShortCompiles {
   static bool exceeded() { return rq_short_compile_exceeded() != 0; }  // false on a thread that has none
 };
 
-// The result of `work` under a ShortCompiles; nullopt if that was exceeded.
+// While it exists, it decides whether this thread reads pages that are not in the file cache. Refuse that only under a
+// ShortCompiles, which such a page then exceeds. A file system without RWF_NOWAIT (preadv2) is always waited for.
+class DiskWaits {
+ public:
+  enum class Are : std::uint8_t { Refused, Allowed };
+  explicit DiskWaits(Are are) : before_(rq_allow_disk_waits(are == Are::Allowed ? 1 : 0)) {}
+  ~DiskWaits() { rq_allow_disk_waits(before_); }
+  DiskWaits(const DiskWaits&) = delete;
+  DiskWaits& operator=(const DiskWaits&) = delete;
+
+ private:
+  const int before_;
+};
+
+// Whether this thread has refused such a page since construction. The same SQL may then be short the next time.
+class RefusedPages {
+ public:
+  bool any() const { return rq_refused_pages() != before_; }
+
+ private:
+  const unsigned before_ = rq_refused_pages();
+};
+
+// The result of `work` under a ShortCompiles; nullopt if that was exceeded, or if `work` needed the disk.
 template <class Work>
 auto with_short_compiles(Work work) -> std::optional<decltype(work())> {
   const ShortCompiles limit;
+  const DiskWaits waits(DiskWaits::Are::Refused);
   auto result = work();
   if (ShortCompiles::exceeded()) return std::nullopt;
   return result;

@@ -20,6 +20,7 @@ struct WhereLoop;
 struct sqlite3;
 struct sqlite3_api_routines;
 struct sqlite3_context;
+struct sqlite3_file;
 struct sqlite3_value;
 
 static void draw_rowid(int bytes, void* out);
@@ -60,6 +61,7 @@ static void charge_column(struct sqlite3* db, const char* name);
 static void charge_instruction(struct Vdbe* vdbe);
 /* Wrapped functions that SQLite has no prototype for. */
 static void whereLoopOutputAdjust(struct WhereClause* where, struct WhereLoop* way, short rows);
+static int unixRead(struct sqlite3_file* file, void* out, int bytes, long long at);
 static int viewGetColumnNames(struct Parse* parse, struct Table* view);
 static struct Trigger* fkActionTrigger(struct Parse* parse, struct Table* table, struct FKey* key,
                                        struct ExprList* changes);
@@ -121,6 +123,7 @@ static float with_nan_of_x86(float result, float x, float y) {
 #include "first_rules.inc"
 #include "compile_memory.inc"
 #include "compile_time.inc"
+#include "disk_waits.inc"
 #include "full_text.inc"
 #include "statements.inc"
 #include "temporary.inc"

@@ -29,7 +29,8 @@
 ** 17. A sync of many megabytes delays the syncs of the Raft log on the same disk.
 ** 18. Row locks need the keys that a statement probes and the rows that it returns, and choose its rowids.
 ** 19. A preupdate hook changes the pages that some statements write.
-** 20. Edition 2 has stricter rules for double quotes and DROP TABLE, but only for the statements of clients. */
+** 20. Edition 2 has stricter rules for double quotes and DROP TABLE, but only for the statements of clients.
+** 21. A network thread must not wait for a page that is not in the file cache. */
 #ifndef RQ_SQLITE_ENGINE_H
 #define RQ_SQLITE_ENGINE_H
 
@@ -223,6 +224,10 @@ void rq_limit_compile_memory(sqlite3* db, int limit);
 void rq_begin_short_compiles(sqlite3_int64 bytes);
 void rq_end_short_compiles(void);
 int rq_short_compile_exceeded(void);
+/* Returns the previous setting of this thread. Pass 0 only within such a limit: a page that is not in the file cache
+** then exceeds it, and fails its statement with SQLITE_INTERRUPT. Reading the schema always waits. */
+int rq_allow_disk_waits(int allowed);
+unsigned rq_refused_pages(void); /* counts them for this thread, and wraps around */
 
 /* Closes the temporary database with all that it contains, also within a transaction. Its next use finds it as a new
 ** connection does. Returns whether it was open. No statement may be using it, and it has no virtual table. */

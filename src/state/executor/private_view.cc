@@ -264,12 +264,13 @@ Result<std::optional<PrivateView::Ran>> SqlPrivateView::run_if_short(pb::Request
   EntryRun entry{*writer_, clock, sql::kShortSteps, nullptr, options_.encoders};
   entry.result_bytes_max = sql::kShortResultBytes;
   file_.limit_pages(kShortPages);
+  const sql::RefusedPages refused;
   std::optional<Result<Ran>> ran = sql::with_short_compiles([&] { return run(past, entry); });
   abandoned_ = !ran || entry.exceeded || file_.exceeded_pages();
   file_.limit_pages(sql::ViewFile::kUnlimited);
   if (!abandoned_) return *ran ? Result<std::optional<Ran>>(**std::move(ran)) : fail(ran->error());
   if (long_texts_.size() >= kLongTextsMax) long_texts_.clear();
-  long_texts_.insert(hash);
+  if (!refused.any()) long_texts_.insert(hash);
   request = std::move(past.request);
   past_.pop_back();
   text_bytes_ = bytes_before;

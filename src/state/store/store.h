@@ -93,6 +93,7 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   SteadyTime row_wait_until_ = SteadyTime::max(), forwarded_until_ = SteadyTime::max();
   command::Progress progress_;
   std::optional<sql::Statements::Running> listed_;  // while it waits, or may run for long
+  bool needs_disk_ = false;                         // its inline read has met a page that is not cached
 };
 
 // How long requests of reads took, where they ran.

@@ -176,12 +176,14 @@ bool Store::read_inline(SqlJob& job, Term term) {
     sql::Reader* reader = borrowed.get();
     if (reader == nullptr || reader->known_long(job.request)) return false;
     job.progress_.begin(0, outcome, job.listed_ ? clock_.now() : job.begun);  // not listed: it has not waited
+    const sql::RefusedPages refused;
     const std::optional<sql::Reader::Ran> ran = sql::with_short_compiles([&] {
       return reader->run(job.request, outcome,
                          {.max_steps = sql::kShortSteps, .counters = counters_of(job), .progress = &job.progress_});
     });
     const SteadyTime now = clock_.now();
     job.progress_.end(outcome, now);
+    job.needs_disk_ = refused.any();
     if (ran != sql::Reader::Ran::Done) return false;
     outcome.elapsed = now - job.begun;
   }
@@ -219,7 +221,8 @@ void Store::read_in_pool(const std::shared_ptr<SqlJob>& job, const ReadPoint& po
       if (error != nullptr) return not_opened(*job, *error);
       run_read(*job, *reader, false, point);
     };
-    const Result<> queued = connections_->pool().submit(read, job->user);
+    const std::string user = job->needs_disk_ ? sql::ReadPool::disk_share_of(job->user) : job->user;
+    const Result<> queued = connections_->pool().submit(read, user);
     if (!queued) job->finish(fail(queued.error()));
   };
   transaction::WalLimit& wal_limit = transactions_->wal_limit();

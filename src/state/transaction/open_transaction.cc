@@ -215,8 +215,8 @@ void OpenTransaction::go_on() {
 
 void OpenTransaction::proceed() {
   if (!workspace_.reader()) return go_on();
-  const Result<> queued = ground_.pool.submit_pinned(workspace_.reader(),
-                                                     [self = shared_from_this()](sql::Reader&) { self->go_on(); });
+  const Result<> queued = ground_.pool.submit_pinned(
+      workspace_.reader(), [self = shared_from_this()](sql::Reader&) { self->go_on(); }, &pool_user_);
   if (!queued) report_abort(queued.error());
 }
 
@@ -524,7 +524,7 @@ void OpenTransaction::take_connection() {
         self->machine_.pinned();
         self->go_on();
       },
-      user_);
+      pool_user_);
   if (!queued) report_abort(queued.error());
 }
 
@@ -581,7 +581,9 @@ bool OpenTransaction::read() {
                                         .keep_transaction = true,
                                         .counters = counters_};
   const auto run = [&] { return reader.run(statement_, outcome, options); };
+  const sql::RefusedPages refused;
   const std::optional<sql::Reader::Ran> ran = inline_only ? sql::with_short_compiles(run) : run();
+  if (refused.any()) pool_user_ = sql::ReadPool::disk_share_of(user_);
   cancellation.reset();
   call_->progress.end(outcome, ground_.clock.now());
   if (ran != sql::Reader::Ran::Done) return !inline_only || leave_network_thread();
@@ -670,6 +672,7 @@ bool OpenTransaction::execute() {
   if (!is_short_) return thread_ == Thread::Network ? leave_network_thread() : execute_in_pool();
   const command::Outcome none;
   call_->progress.begin(at_, none, ground_.clock.now());
+  const sql::RefusedPages refused;
   Result<std::optional<executor::PrivateView::Ran>> ran = workspace_.view()->run_if_short(
       statement_, begin_run(), machine_.is_initial_setting());
   call_->progress.end(ran && *ran ? (*ran)->outcome : none, ground_.clock.now());
@@ -677,6 +680,7 @@ bool OpenTransaction::execute() {
   if (!ran) return abort(ran.error());
   if (*ran) return executed(**std::move(ran));
   is_short_ = false;
+  if (refused.any()) pool_user_ = sql::ReadPool::disk_share_of(user_);
   if (machine_.locks_rows()) row_locks_->end_run(*turn_, *workspace_.view(), std::nullopt);
   return true;
 }

@@ -172,6 +172,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   Meeting meeting_;
   Thread thread_ = Thread::Other;
   bool is_short_ = true;                  // all requests so far were small, and their statements short
+  std::string pool_user_ = user_;         // the disk share, once a statement has needed the disk
   std::shared_ptr<Gate::Turn> turn_;      // while it has the write lock or waits for it
   ExclusiveUses::Handle exclusive_use_;   // as long as that
   std::unique_ptr<sql::RowPieces> rows_;  // of the last statement, if the client may fetch more of them

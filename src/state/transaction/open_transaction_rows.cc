@@ -26,8 +26,8 @@ std::unique_ptr<RowTransaction> OpenTransaction::choose_row_locks(const Transact
 
 void OpenTransaction::note_exclusive_lock(ExclusiveUses::Reason reason) {
   if (exclusive_use_) return;
-  exclusive_use_ =
-      ground_.row_locks.note_exclusive_lock(ground_.settings(), ground_.gate.mark(), reason, user_, call_->request);
+  exclusive_use_ = ground_.row_locks.note_exclusive_lock(ground_.settings(), ground_.gate.mark(), reason, user_,
+                                                         call_->request);
 }
 
 bool OpenTransaction::lock_rows() {

@@ -204,6 +204,7 @@ void RowTransaction::begin_run(View& view) {
 bool RowTransaction::end_run(Gate::Turn& turn, View& view, std::optional<View::Went> went) {
   RQ_ASSERT(!recorder_);
   if (!skips_locked() && recording_.choices.size() > (choices_ ? choices_->size() : 0)) choices_ = recording_.choices;
+  if (!went) return repeat(Need::Rows);  // the recorder's own queries may have been interrupted too
   if (recording_.status == Recording::Status::Unlockable && has_table_locks_) {
     tables_ = Tables::Write;
     return repeat(Need::Rows);
@@ -213,7 +214,7 @@ bool RowTransaction::end_run(Gate::Turn& turn, View& view, std::optional<View::W
     return repeat(could_continue ? Need::ExclusiveIfPossible : Need::Exclusive);
   }
   if (recording_.has_searching_trigger) inserted_into_.reset();
-  if (!went || (has_old_view_ && (went != View::Went::Well || !inserted_into_))) return repeat(Need::Rows);
+  if (has_old_view_ && (went != View::Went::Well || !inserted_into_)) return repeat(Need::Rows);
   if (machine_.is_setting()) return log_.add_setting(statement_), true;
   wanted_ = {kSharedDatabase};
   wanted_.insert(wanted_.end(), recording_.locks.begin(), recording_.locks.end());
