@@ -1266,6 +1266,12 @@ paths:
           in: query
           description: Check instead whether every database keeps a current quorum without this node.
           schema: {$ref: "#/components/schemas/Switch"}
+        - name: requests
+          in: query
+          description: >-
+            Up to 200 values of `request_number`, separated by commas. If a member is silent, the header
+            `X-Rqlite-Lost` lists those that no other member has. Any user may ask.
+          schema: {type: string}
       responses:
         "200": {$ref: "#/components/responses/Text"}
         "400": {$ref: "#/components/responses/BadRequest"}

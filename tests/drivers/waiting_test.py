@@ -2,7 +2,10 @@
 """Transactions that wait instead of failing (docs/design/0033-waiting-transactions.md), through the Python driver."""
 
 import asyncio
+import base64
 import contextlib
+import http.client
+import json
 import random
 import socket
 import sqlite3
@@ -10,6 +13,7 @@ import threading
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from unittest import mock
 
 from fault_proxy import FaultProxy
@@ -135,6 +139,49 @@ def test_a_waiter_stays_on_a_node_that_is_too_busy_for_probes_but_serves_other_c
         insert(holder, 2)
         assert not waiter.exception() and not proxy.receivers("&close")
         assert node.rows("SELECT v FROM t") == [[0], [2], [1]]
+
+
+def test_a_request_is_lost_only_if_a_member_is_silent_and_no_other_has_it():
+    def ask(node, target, user=b"writer:secret"):
+        connections.append(connection := http.client.HTTPConnection(node.host, node.http, timeout=30))
+        connection.request("GET", target, headers={"Authorization": "Basic " + base64.b64encode(user).decode()})
+        response = connection.getresponse()
+        return response.status, response.getheader("X-Rqlite-Lost")
+
+    with started(3) as (cluster, _):
+        users, connections, (asked, holder, frozen) = Path(cluster.base, "users"), [], cluster.nodes
+        users.write_text(json.dumps([{"username": "writer", "password": "secret", "perms": ["execute"]}]))
+        asked.stop()
+        asked.start(extra=["-auth", str(users)])
+        wait_for(lambda: ask(asked, "/readyz?requests=1,2,3") == (200, None), "a probe to be permitted")
+        assert ask(asked, "/readyz?requests=1", b"writer:wrong")[0] == 401
+        for numbers in ("1,x", ",".join(map(str, range(201)))):
+            assert ask(asked, "/readyz?requests=" + numbers)[0] == 400, numbers
+        for number, node in enumerate(cluster.nodes, 1):
+            ask(node, f"/db/query?level=none&q=VALUES(0)&request_number={number}")
+        wait_for(lambda: ask(asked, "/readyz?requests=1,2,3,4") == (200, None), "all members to respond")
+        frozen.freeze()
+        wait_for(lambda: ask(asked, "/readyz?requests=1,2,3,4") == (200, "3,4"), "the verdict")
+        assert ask(asked, "/readyz?requests=1,2")[1] in ("none", None)
+        holder.freeze()
+        wait_for(lambda: ask(asked, "/readyz?requests=1,2") == (200, "2"), "the verdict of a minority")
+
+
+def test_a_late_copy_of_a_statement_ends_its_transaction_only_if_the_client_may_wait_for_it():
+    def send(number, token, sql, query=""):
+        return node.json("POST", f"/db/session?request_number={number}{query}" + (token and "&session=" + token), [sql])
+
+    with started(3) as (cluster, leader):
+        node, insert = cluster.followers()[0], "INSERT INTO t VALUES(1)"
+        before = send(1, "", "SELECT 1")
+        identity = f"&transaction_id={'a' * 32}&transaction_term={before['term']}"
+        begun = send(3, before["session"], "BEGIN IMMEDIATE", identity)
+        assert send(5, begun["session"], insert)["transaction"] == "open"
+        assert send(2, before["session"], "BEGIN IMMEDIATE", identity)["transaction"] != "open"
+        assert send(4, begun["session"], insert)["transaction"] != "open"
+        assert len(transactions(leader)) == 1
+        assert send(6, begun["session"], insert)["transaction"] != "open"
+        wait_for(lambda: not transactions(leader), "the rollback")
 
 
 def test_waiters_are_served_in_order_and_beyond_the_limit_of_open_transactions():

@@ -133,6 +133,7 @@ bool RequestReader::open_request() {
   exchange->http10 = !parser_->http11();
   exchange->request = std::move(parser_->request());
   exchange->request.client = connection_.address();
+  number_.note(owner_.server.request_numbers(), exchange->request.target);
   exchange->head = exchange->request.method == "HEAD";
   // What follows a WebSocket handshake is not HTTP.
   if (exchange->request.websocket && exchange->request.method == "GET") exchange->keep_alive = false;
@@ -284,6 +285,7 @@ void RequestReader::discharge() {
 }
 
 void RequestReader::drop() {
+  number_.clear();
   incoming_.reset();
   sink_.reset();
 }

@@ -96,6 +96,7 @@ class RequestReader {
   std::optional<RequestParser> parser_{std::in_place, limits_.header_bytes};
   std::shared_ptr<HttpExchange> incoming_;  // its head is parsed, its body not yet
   std::shared_ptr<BodySink> sink_;          // of incoming_
+  RequestNumbers::Entry number_;
   std::size_t thrown_away_ = 0;
   std::size_t head_bytes_ = 0, collected_ = 0;  // of the request that is coming in: its head, and its large body
   std::size_t last_size_ = 0;                   // of a read

@@ -27,6 +27,7 @@
 #include "command/options.h"
 #include "http/outlet.h"
 #include "http/reactor.h"
+#include "http/request_numbers.h"
 #include "http/stats.h"
 #include "http/web_socket.h"
 #include "tls/tls.h"
@@ -194,6 +195,7 @@ class Server {
   virtual void stop() = 0;
   virtual unsigned net_threads() const = 0;
   virtual std::size_t connections() const = 0;
+  virtual RequestNumbers& request_numbers() = 0;
   virtual void on_net_thread(unsigned number, std::function<void()> work) = 0;
   virtual Reactor& reactor(unsigned number) = 0;  // its work holds no bound service
 };

@@ -214,6 +214,7 @@ class ServerImpl final : public Server {
   void stop_accepting() override;
   void stop() override;
   std::size_t connections() const override { return connection_count.load(std::memory_order_relaxed); }
+  RequestNumbers& request_numbers() override { return request_numbers_; }
   unsigned net_threads() const override { return static_cast<unsigned>(threads_.size()); }
   void on_net_thread(unsigned number, std::function<void()> work) override {
     threads_[number % threads_.size()]->post(std::move(work));
@@ -243,6 +244,7 @@ class ServerImpl final : public Server {
   std::atomic<bool> accepts_{true}, stopping_{false};
   const Limits limits_;
   const std::shared_ptr<tls::Config> tls_;
+  RequestNumbers request_numbers_;  // outlives the connections
   std::vector<std::unique_ptr<NetThread>> threads_;
   std::vector<std::unique_ptr<Door>> doors_;
   std::size_t next_thread_ = 0;

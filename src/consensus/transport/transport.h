@@ -88,6 +88,7 @@ enum class CallType : std::uint8_t {
   Access = 49,
   HistoryProbe = 50,
   BackupProbe = 51,
+  HeldRequests = 52,
 };
 
 struct Options {

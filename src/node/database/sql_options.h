@@ -13,6 +13,7 @@ void put_options(const command::Options& options, Message& message) {
   message.set_step(options.step);
   message.set_cancel_key(options.cancel_key);
   message.set_numbered(options.numbered);
+  if constexpr (requires { message.request_number(); }) message.set_request_number(options.request_number);
   message.set_lease(static_cast<std::uint32_t>(options.lease));
   if constexpr (requires { message.min_index(); }) {
     message.set_min_index(options.min_index.value);
@@ -29,6 +30,7 @@ command::Options options_in(const Message& message) {
                            .cancel_key = message.cancel_key(),
                            .lease = static_cast<command::Lease>(message.lease()),
                            .numbered = message.numbered()};
+  if constexpr (requires { message.request_number(); }) options.request_number = message.request_number();
   if constexpr (requires { message.min_index(); }) {
     options.min_index = Index{message.min_index()};
     options.min_index_timeout = std::chrono::nanoseconds(message.min_index_timeout_ns());

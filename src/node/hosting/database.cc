@@ -113,6 +113,7 @@ class Database::PinningServer final : public http::Server {
   void stop() override { RQ_ASSERT(false && "only the process stops the server"); }
   [[nodiscard]] unsigned net_threads() const override { return server_.net_threads(); }
   [[nodiscard]] std::size_t connections() const override { return server_.connections(); }
+  http::RequestNumbers& request_numbers() override { return server_.request_numbers(); }
   void on_net_thread(unsigned number, std::function<void()> work) override {
     // A pair destroys its second member first.
     if (auto pinned = std::pair(database_.service(), std::move(work)); pinned.first)

@@ -106,7 +106,8 @@ Router::Router(Database& main, Manager& manager, const Monitor& monitor, http::S
       draining_(
           main.node().view(), main.transport(), main.node().door(), clock, transport::CallType::DrainRelayed,
           std::bind_front(count_in_copies, std::cref(manager)), [this] { return relay_receivers(); },
-          [this](std::function<void()> work) { relay_->thread(0).post(std::move(work)); }) {}
+          [this](std::function<void()> work) { relay_->thread(0).post(std::move(work)); }),
+      lost_requests_(main, server.request_numbers(), clock) {}
 
 Router::~Router() = default;
 
@@ -271,6 +272,7 @@ std::shared_ptr<http::BodySink> Router::open(const std::shared_ptr<http::Exchang
 }
 
 void Router::handle(std::shared_ptr<http::Exchange> exchange) {
+  if (lost_requests_.handle(exchange)) return;
   const http::Request& request = exchange->request;
   const auth::Freshness users = freshness_for(request, main_);
   if (users == auth::Freshness::Starting || (main_.node().store_if_open() == nullptr && waits_for_start(request)))

@@ -13,6 +13,7 @@
 #include <string>
 
 #include "database/draining.h"
+#include "hosting/lost_requests.h"
 #include "hosting/manager.h"
 #include "hosting/monitor.h"
 
@@ -73,6 +74,7 @@ class Router final : public http::Service {
   const std::unique_ptr<relay::Relay> relay_;
   std::atomic<bool> has_relayed_{false};
   const database::Draining draining_;
+  LostRequests lost_requests_;
 };
 
 }  // namespace rq::hosting

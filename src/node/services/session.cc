@@ -268,6 +268,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     command::Options options = parameters_.options;
     options.term = recovery_.transaction_term;
     options.numbered = recovery_.request_number.has_value();
+    options.request_number = recovery_.request_number.value_or(0);
     // Other clients cannot renew their token, so an idle one would fail after a load.
     const bool checks_age = options.numbered && recovery_.idempotency_key;
     const bool may_be_resent = checks_age || parameters_.repeat || !first_ticket_.empty() || was_pending_;

@@ -25,6 +25,7 @@ struct Options {
   std::uint32_t step = 0;  // its number among the requests of its transaction, from 1; 0: not checked
   std::uint64_t cancel_key = 0;  // its client's secret for sql::Statements::interrupt(); 0: none
   Lease lease = Lease::No;
+  std::uint64_t request_number = 0;  // of a `numbered` request; 0: unknown
   bool freshness_strict = false;
   // The client numbers its requests and retries them itself (docs/design/0028-drivers.md). If it disconnects, a write
   // that still waits is withdrawn.

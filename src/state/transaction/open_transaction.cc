@@ -197,6 +197,7 @@ std::optional<Error> OpenTransaction::admit(const std::shared_ptr<TransactionCal
     return Error{Errc::Busy, "another request of this transaction is in progress; wait for its response"};
   call_ = call;
   if (call->options.step != 0) last_step_ = call->options.step;
+  request_number_ = call->options.request_number;
   if (!call->request.statements().empty())
     last_sql_.assign(call->request.statements().rbegin()->sql(), 0, sql::Statements::kRawBytes);
   if (latest_turn_.expired()) locking_sql_.clear();

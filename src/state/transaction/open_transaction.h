@@ -50,6 +50,10 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   // Errc::Busy: another request is in progress. False: the call was not taken, because it is a duplicate, is out of
   // order, or belongs to an earlier transaction with the same ID.
   [[nodiscard]] bool run(const std::shared_ptr<TransactionCall>& call);
+  // Whether its client has sent a later request since, and so no longer waits for this one.
+  [[nodiscard]] bool supersedes(const TransactionCall& call) const {
+    return call.options.request_number != 0 && call.options.request_number < request_number_;
+  }
   // Rolls it back without waiting. False: it had ended, or is being committed. A COMMIT that still waits for the
   // committer is withdrawn.
   bool end(Error why);
@@ -197,6 +201,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   std::atomic<SteadyTime> until_{SteadyTime::max()}, row_wait_until_{SteadyTime::max()};
   std::atomic<bool> reads_{false}, locks_rows_{false}, outlasts_wal_limit_{false}, rolled_back_by_client_{false};
   std::atomic<RaftId> via_, relay_;
+  std::atomic<std::uint64_t> request_number_{0};  // of the latest request
 };
 
 // `ask` leads to one call of wake(), usually after an event of the machine. Whoever comes second continues.

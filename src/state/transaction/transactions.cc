@@ -155,7 +155,19 @@ void Transactions::run(std::shared_ptr<TransactionCall> call) {
       (transaction->facts().state != TransactionFacts::State::Idle || call->ticket.since != transaction->since()) &&
       transaction->end(command::rolled_back(Cause::Disconnect, std::string(kRolledBack))))
     return acknowledge(*call, around_.encoders);
-  if (!transaction->run(call)) ask(call, key, unless_it_commits(*call, kOutOfOrder));
+  if (!transaction->run(call)) refuse_duplicate(call, key, kOutOfOrder);
+}
+
+// If this is the response that the client gets, the transaction must not keep its locks. But a proxy can also deliver a
+// request after its client has sent it again and continued.
+void Transactions::refuse_duplicate(const std::shared_ptr<TransactionCall>& call, const std::string& key,
+                                    std::string_view text) {
+  std::optional<Error> why = unless_it_commits(*call, text);
+  std::unique_lock lock(mutex_);
+  const auto found = open_.find(key);
+  const bool is_superseded = why && found != open_.end() && found->second->supersedes(*call);
+  lock.unlock();
+  is_superseded ? refuse(*call, *std::move(why)) : ask(call, key, std::move(why));
 }
 
 // Unless this node has rolled it back, only the log knows whether it was committed. So it is with an ID that the client
@@ -209,8 +221,7 @@ void Transactions::open(const std::shared_ptr<TransactionCall>& call, const std:
       is_new = !ended_.contains(key) && open_.emplace(key, transaction).second;
   }
   if (refusal) return refuse(*call, *std::move(refusal));
-  // It came twice, or too late. If this is the response that the client gets, the first copy must not keep the lock.
-  if (!is_new) return ask(call, key, unless_it_commits(*call, kUnknown));
+  if (!is_new) return refuse_duplicate(call, key, kUnknown);  // it came twice, or too late
   ++ground_.counts.opened;
   if (!transaction->run(call)) ask(call, key);
 }

@@ -82,6 +82,7 @@ class Transactions {
   void open(const std::shared_ptr<TransactionCall>& call, const std::string& key);
   // `why`: what to report if it was not committed, instead of the log's own reason.
   void ask(std::shared_ptr<TransactionCall> call, const std::string& key, std::optional<Error> why = std::nullopt);
+  void refuse_duplicate(const std::shared_ptr<TransactionCall>& call, const std::string& key, std::string_view text);
   void report_end(std::shared_ptr<TransactionCall> call, const std::string& key, Ended ended);
   void over(const std::string& key, Index since, const std::optional<Error>& why);
   std::vector<std::shared_ptr<OpenTransaction>> all() const;
