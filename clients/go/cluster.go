@@ -17,9 +17,9 @@ import (
 
 const (
 	connectTime = 2 * time.Second
-	silenceTime = 500 * time.Millisecond // of a node, after which another connection checks that it is alive
+	silenceTime = 500 * time.Millisecond // of a request, after which another connection asks about it
 	probeTime   = time.Second
-	idleTime    = 2 * time.Second // of a connection, after which it is greeted again before it gets a request
+	idleTime    = 2 * time.Second // of a connection, after which it is greeted before it gets a request
 	pauseMax    = 250 * time.Millisecond
 
 	// After a failure, the only address may lead to the silent node again, and to another at the next attempt.
@@ -28,7 +28,7 @@ const (
 	// A pool has no limit by default, and a node closes the oldest of too many simultaneous TLS handshakes.
 	connectingMax = 64
 
-	// Its response shows that a connection works, and names the node at its other end.
+	// Any response to it shows that a connection works.
 	greeting = "/db/query?level=none&q=VALUES(0)"
 )
 
@@ -92,7 +92,7 @@ type response struct {
 	effect string
 	body   *content
 
-	servedBy   string
+	lost       string // X-Rqlite-Lost
 	asksToWait bool
 }
 
@@ -119,7 +119,7 @@ func (c *cluster) send(p *patience, over *link, target string, body []byte, key 
 		if err == nil && response.status == http.StatusOK {
 			return response.body, nil
 		}
-		isOnlyBusy := limit == connectTime && errors.Is(err, context.DeadlineExceeded) && c.isOnlyBusy(node, anyNode)
+		isOnlyBusy := limit == connectTime && errors.Is(err, context.DeadlineExceeded) && c.proberOf(node).isOnlyBusy()
 		if isOverloaded = response.isOverload(); err == nil {
 			err = response.failure(p)
 		} else if !isOnlyBusy {
@@ -130,6 +130,10 @@ func (c *cluster) send(p *patience, over *link, target string, body []byte, key 
 		}
 		if p.ctx.Err() == nil && !isOverloaded && !isOnlyBusy {
 			c.leave(node, over)
+		}
+		if err == errUnclaimed {
+			p.pause = 0 // the other nodes need none
+			return nil, err
 		}
 		if isLost(err) {
 			return nil, lostError(node + ": " + err.Error())
@@ -272,10 +276,6 @@ func (c *cluster) probe(ctx context.Context, node, target string) (status int, e
 func (c *cluster) get(ctx context.Context, over *link, node, target string) (response, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	return c.getUntil(ctx, over, node, target)
-}
-
-func (c *cluster) getUntil(ctx context.Context, over *link, node, target string) (response, error) {
 	if over.node == "" {
 		if err := over.connect(ctx, node, c.settings); err != nil {
 			return response{}, err
@@ -287,30 +287,24 @@ func (c *cluster) getUntil(ctx context.Context, over *link, node, target string)
 	return response, err
 }
 
-// greet leaves a link that works: the present one or a new one.
-func (c *cluster) greet(ctx context.Context, limit time.Duration, over *link, node string) error {
-	if over.leadsTo(node) {
-		limit = probeTime
-	} else {
-		over.close()
-	}
+// prepare leaves a link that works: the present one or a new one.
+func (c *cluster) prepare(ctx context.Context, limit time.Duration, over *link, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	if over.node == "" {
-		slots, _ := connecting.LoadOrStore(node, make(chan struct{}, connectingMax))
-		select {
-		case slots.(chan struct{}) <- struct{}{}:
-			defer func() { <-slots.(chan struct{}) }()
-		case <-ctx.Done():
-			return ctx.Err()
+	if over.leadsTo(node) {
+		if _, err := c.get(ctx, over, node, c.prefix+greeting); err != nil || over.leadsTo(node) {
+			return err
 		}
 	}
-	response, err := c.getUntil(ctx, over, node, c.prefix+greeting)
-	if err == nil && !over.leadsTo(node) {
+	slots, _ := connecting.LoadOrStore(node, make(chan struct{}, connectingMax))
+	select {
+	case slots.(chan struct{}) <- struct{}{}:
+		defer func() { <-slots.(chan struct{}) }()
 		return over.connect(ctx, node, c.settings)
+	case <-ctx.Done():
+		over.close()
+		return ctx.Err()
 	}
-	over.servedBy = response.servedBy
-	return err
 }
 
 func (c *cluster) appendHead(request []byte, method, node, target string) []byte {
@@ -343,32 +337,38 @@ func (c *cluster) post(ctx context.Context, limit time.Duration, over *link, nod
 	}
 	since := time.Now()
 	if since.Sub(over.used) > idleTime || !over.leadsTo(node) {
-		if err := c.greet(ctx, limit, over, node); err != nil {
+		if err := c.prepare(ctx, limit, over, node); err != nil {
 			return response{}, err
 		}
-		since, over.responded = time.Now(), c.latestResponse(node, over.servedBy)
+		since, over.prober = time.Now(), c.proberOf(node)
 	}
 	over.used = since
-	responded := over.responded
-	request := c.appendRequest(over.buffer[:0], node, target, body, key)
-	var probe *sharedProbe
+	prober, socket, request := over.prober, over.socket, c.appendRequest(over.buffer[:0], node, target, body, key)
+	moved, waiter := socket.moved, ""
 	response, err := over.exchange(ctx, request, func() error {
-		if probe != nil && probe.isSilent.Load() {
-			return errors.New("the node does not respond")
+		if socket.moved != moved {
+			prober.forget(waiter)
+			moved, waiter, since = socket.moved, "", time.Now()
 		}
-		if (probe == nil || probe.isAlive.Load()) && time.Since(since) >= silenceTime {
-			if isUnacknowledged(over.socket.TCPConn) {
-				return errors.New("the connection does not respond")
-			}
-			probe = c.recentProbe(node, over.servedBy)
-			since = probe.begun
+		if time.Since(since) < prober.silenceTime() || ctx.Err() != nil {
+			return ctx.Err()
 		}
-		return ctx.Err()
+		if isUnacknowledged(socket.TCPConn) {
+			return errors.New("the connection does not respond")
+		}
+		_, rest, _ := strings.Cut(target, "request_number=")
+		waiter, _, _ = strings.Cut(rest, "&")
+		return prober.check(c, waiter)
 	})
-	if err != nil {
+	if waiter != "" {
+		prober.forget(waiter)
+	}
+	if errors.Is(err, errUnclaimed) {
+		err = errUnclaimed
+	} else if err != nil {
 		err = lostError(err.Error())
 	} else if response.status == http.StatusOK {
-		responded.Store(int64(time.Since(started)))
+		prober.responded.Store(int64(time.Since(started)))
 	}
 	return response, err
 }

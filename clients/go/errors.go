@@ -73,6 +73,8 @@ type lostError string
 
 func (e lostError) Error() string { return string(e) }
 
+const errUnclaimed = lostError("the request has reached no node that responds")
+
 func isLost(err error) bool {
 	_, ok := err.(lostError)
 	return ok

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"time"
 )
 
@@ -22,10 +21,9 @@ type link struct {
 	buffer []byte // for a request, and then for copying the body of its response
 	pinned bool   // a transaction uses it, so only its own failure moves it to another node
 
-	servedBy    string        // the node at its other end; empty: unknown
-	used        time.Time     // when its latest statement began
-	responded   *atomic.Int64 // shared by the links to that node
-	usesHeaders bool          // of a successful response, too
+	used        time.Time // when its latest statement began
+	prober      *prober   // of its node; nil before the first statement
+	usesHeaders bool      // of a successful response, too
 }
 
 // leadsTo also checks that the node has not closed the connection.
@@ -90,7 +88,7 @@ func (l *link) receive() (r response, closes bool, err error) {
 		return response{}, true, err
 	}
 	body, err := l.readBody(head.Body, 0)
-	return response{status: head.StatusCode, body: body, servedBy: head.Header.Get("X-Rqlite-Served-By"),
+	return response{status: head.StatusCode, body: body, lost: head.Header.Get("X-Rqlite-Lost"),
 		cause: head.Header.Get("X-Rqlite-Cause"), effect: head.Header.Get("X-Rqlite-Effect"),
 		asksToWait: head.Header.Get("X-Rqlite-Overloaded") == "true" || head.Header.Get("Retry-After") != ""}, head.Close, err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,11 +17,13 @@ const (
 	searchesPerTerm = 3
 	lookupTime      = 200 * time.Millisecond // after which the previous addresses are used
 
-	attemptsMax                      = 30 // to reach one node through an address of several
-	attemptPause, sharedAttemptPause = 250 * time.Millisecond, 50 * time.Millisecond
+	numbersMax = 200 // in one probe, for the sake of a proxy's buffers
+
+	// While a member is silent, a proxy may keep giving it requests. A driver then hurries, as far as probes are fast.
+	hurryTime, silenceTimeMin = 10 * time.Second, 100 * time.Millisecond
+	attempts, hurriedAttempts = 4, 10
 
 	addressSeparator = " at " // in a node, between HOST:PORT and one of several addresses of that host
-	anyNode          = "*"
 
 	// A leader that was replaced without noticing it would still serve a weak read.
 	leaderCheck = "/db/query?redirect&level=linearizable&q=SELECT+1"
@@ -28,96 +31,163 @@ const (
 
 // These belong to the process, because Driver.Open makes a cluster for each connection.
 var (
-	started      = time.Now()
-	sharedMutex  sync.Mutex
-	latestProbes = map[probeKey]*sharedProbe{}
-	choices      = map[string]*choice{}
+	started     = time.Now()
+	sharedMutex sync.Mutex
+	probers     = map[proberKey]*prober{}
+	choices     = map[string]*choice{}
 )
 
-type probeKey struct {
-	node, servedBy string
-	usesTLS        bool
-	tlsFiles       tlsFiles
+type proberKey struct {
+	node     string
+	usesTLS  bool
+	tlsFiles tlsFiles
 }
 
-// sharedProbe checks that a node is alive. It has its own goroutine, so that it survives the cancellation of a waiter.
-type sharedProbe struct {
-	begun             time.Time
-	isAlive, isSilent atomic.Bool // neither: it is in progress
-	link              link        // to that node. The next probe takes it, because new ones may stop reaching the node
+// prober asks whichever node an address leads to about the requests that wait for that address. Each probe has its own
+// goroutine, so that it survives the cancellation of a waiter.
+type prober struct {
+	node                    string
+	responded, hurriedUntil atomic.Int64 // times since the start of the process
+	slowest                 atomic.Int64 // the duration of recent attempts
+
+	mutex                   sync.Mutex
+	waiters                 map[string]error // by request number. An error ends the wait
+	hasNewWaiter, isRunning bool
+	begun                   time.Time
+
+	// These belong to the running probe.
+	count int
+	link  link // it is kept, because new ones may stop reaching a live node
 }
 
-func (c *cluster) recentProbe(node, servedBy string) *sharedProbe {
+func (c *cluster) proberOf(node string) *prober {
 	sharedMutex.Lock()
 	defer sharedMutex.Unlock()
-	key := probeKey{node, servedBy, c.usesTLS, c.tlsFiles}
-	latest, probe := latestProbes[key], &sharedProbe{begun: time.Now()}
-	if latest != nil && time.Since(latest.begun) < silenceTime {
-		return latest
+	key := proberKey{node, c.usesTLS, c.tlsFiles}
+	if probers[key] == nil {
+		probers[key] = &prober{node: node, waiters: map[string]error{}}
+		probers[key].responded.Store(int64(-probeTime))
 	}
-	if latest != nil && latest.isAlive.Load() {
-		if probe.link = latest.link; time.Since(latest.begun) > idleTime {
-			probe.link.close()
-		}
-	}
-	latestProbes[key] = probe
-	go func() {
-		isAlive := probe.link.leadsTo(node) || c.reach(&probe.link, node, servedBy)
-		if probe.link.node != "" {
-			_, err := c.get(context.Background(), &probe.link, node, "/readyz?noleader")
-			isAlive = !errors.Is(err, context.DeadlineExceeded)
-		}
-		if isAlive || c.isOnlyBusy(node, servedBy) {
-			probe.isAlive.Store(true)
-		} else {
-			probe.isSilent.Store(true)
-		}
-	}()
-	return probe
+	return probers[key]
 }
 
-// reach looks for one node behind an address that may be a load balancer's. The attempts overlap, because some may get
-// a silent node. They stay open, so that the balancer prefers others.
-func (c *cluster) reach(found *link, node, servedBy string) bool {
-	type attempt struct {
-		link link
-		err  error
+// isOnlyBusy explains a slow handshake. If all connections left the node, their handshakes would overload the next.
+func (p *prober) isOnlyBusy() bool {
+	return time.Since(started)-time.Duration(p.responded.Load()) < probeTime
+}
+
+// silenceTime is how long a request may make no progress before it needs check.
+func (p *prober) silenceTime() time.Duration {
+	hurried := 2 * time.Duration(p.slowest.Load())
+	if hurried > silenceTime || time.Since(started) > time.Duration(p.hurriedUntil.Load()) {
+		return silenceTime
 	}
-	found.close()
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	ended, deadline, pause := make(chan *attempt), time.Now().Add(probeTime), attemptPause
-	for count := 0; time.Now().Before(deadline); count++ {
-		if count < attemptsMax {
-			if pause == sharedAttemptPause {
-				deadline = time.Now().Add(probeTime)
+	if hurried < silenceTimeMin {
+		return silenceTimeMin
+	}
+	return hurried
+}
+
+// check makes the request a waiter until forget is called, and returns its failure.
+func (p *prober) check(c *cluster, number string) error {
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	failure, isKnown := p.waiters[number]
+	p.waiters[number], p.hasNewWaiter = failure, p.hasNewWaiter || !isKnown
+	age := time.Since(p.begun)
+	if failure == nil && !p.isRunning && (age >= silenceTime || p.hasNewWaiter && age >= p.silenceTime()) {
+		if age > idleTime {
+			p.link.close()
+		}
+		var numbers []string
+		for each := range p.waiters {
+			numbers = append(numbers, each)
+		}
+		p.begun, p.isRunning, p.hasNewWaiter = time.Now(), true, false
+		go p.run(c, numbers)
+	}
+	return failure
+}
+
+func (p *prober) forget(number string) {
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	delete(p.waiters, number)
+}
+
+func (p *prober) run(c *cluster, numbers []string) {
+	lost, responds := map[string]bool{}, true
+	for p.count++; len(numbers) > 0 && responds; {
+		asked, listed := numbers, ""
+		if len(asked) > numbersMax {
+			asked = asked[:numbersMax]
+		}
+		numbers = numbers[len(asked):]
+		if listed, responds = p.ask(c, "/readyz?noleader&requests="+strings.Join(asked, ",")); listed != "" {
+			p.hurriedUntil.Store(int64(time.Since(started) + hurryTime))
+			for _, number := range strings.Split(listed, ",") {
+				lost[number] = true
 			}
-			go func(a *attempt) {
-				response, err := c.get(ctx, &a.link, node, c.prefix+greeting)
-				a.link.servedBy, a.err = response.servedBy, err
-				select {
-				case ended <- a:
-				case <-ctx.Done():
-					a.link.close()
-				}
-			}(&attempt{})
+		}
+	}
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	for number := range p.waiters {
+		if lost[number] {
+			p.waiters[number] = errUnclaimed
+		} else if !responds && !p.isOnlyBusy() {
+			p.waiters[number] = errors.New("the node does not respond")
+		}
+	}
+	p.isRunning = false
+}
+
+// ask returns X-Rqlite-Lost. The attempts overlap, because some may get a silent node.
+func (p *prober) ask(c *cluster, target string) (lost string, responds bool) {
+	type result struct {
+		link link
+		lost string
+	}
+	results, ended := make(chan result), make(chan struct{})
+	defer close(ended)
+	attempt := func(over link) {
+		if !over.leadsTo(p.node) {
+			over.close()
+		}
+		begun := time.Now()
+		response, err := c.get(context.Background(), &over, p.node, target)
+		if errors.Is(err, context.DeadlineExceeded) {
+			return // a refusal is no failure: a node that is shutting down still finishes its requests
+		}
+		if p.slowest.Store(p.slowest.Load() / 2); int64(time.Since(begun)) > p.slowest.Load() {
+			p.slowest.Store(int64(time.Since(begun)))
 		}
 		select {
-		case <-time.After(pause):
-		case a := <-ended:
-			if a.err == nil && a.link.servedBy == servedBy {
-				*found = a.link
-				return true
-			}
-			defer a.link.close()
-			if servedBy != "" && a.link.servedBy != "" {
-				pause = sharedAttemptPause
-			} else if !errors.Is(a.err, context.DeadlineExceeded) {
-				return true // a node that is shutting down refuses connections, but still finishes its requests
-			}
+		case results <- result{over, response.lost}:
+		case <-ended:
+			over.close()
 		}
 	}
-	return false
+	pause, left := p.silenceTime()/2, attempts
+	if pause < silenceTime/2 {
+		if left = hurriedAttempts; p.count%3 == 0 { // or round robin could give each resend to the same node
+			go attempt(link{})
+		}
+	}
+	for ; left > 0; left-- {
+		go attempt(p.link)
+		p.link = link{}
+		select {
+		case first := <-results:
+			p.link = first.link
+			return first.lost, true
+		case <-time.After(pause):
+		}
+		if pause *= 2; pause > silenceTime/2 {
+			pause = silenceTime / 2
+		}
+	}
+	return "", false
 }
 
 // choice is the preferred node for one database and list of hosts.
@@ -130,9 +200,8 @@ type choice struct {
 	searches   int // in that term
 	nextSearch time.Time
 
-	addresses map[string][]string         // the nodes of each listed host that has several addresses
-	responses map[[2]string]*atomic.Int64 // the latest from each address and node behind it
-	choosing  chan struct{}               // a lock whose wait can be canceled
+	addresses map[string][]string // the nodes of each listed host that has several addresses
+	choosing  chan struct{}       // a lock whose wait can be canceled
 }
 
 func choiceFor(s *settings) *choice {
@@ -141,34 +210,9 @@ func choiceFor(s *settings) *choice {
 	// A user has a default database.
 	key := fmt.Sprintf("%q %q %q %v %q", s.nodes, s.prefix, s.user.Username(), s.usesTLS, s.tlsFiles)
 	if choices[key] == nil {
-		choices[key] = &choice{addresses: map[string][]string{}, responses: map[[2]string]*atomic.Int64{},
-			choosing: make(chan struct{}, 1)}
+		choices[key] = &choice{addresses: map[string][]string{}, choosing: make(chan struct{}, 1)}
 	}
 	return choices[key]
-}
-
-// latestResponse holds a time since the start of the process.
-func (c *choice) latestResponse(node, servedBy string) *atomic.Int64 {
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
-	key := [2]string{node, servedBy}
-	if c.responses[key] == nil {
-		c.responses[key] = &atomic.Int64{}
-		c.responses[key].Store(int64(-probeTime))
-	}
-	return c.responses[key]
-}
-
-// isOnlyBusy explains a slow handshake. If all connections left the node, their handshakes would overload the next.
-func (c *choice) isOnlyBusy(node, servedBy string) bool {
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
-	for from, at := range c.responses {
-		if from[0] == node && oneOf(servedBy, anyNode, from[1]) && time.Since(started)-time.Duration(at.Load()) < probeTime {
-			return true
-		}
-	}
-	return false
 }
 
 // candidates has a node for each address of a listed host that has several.

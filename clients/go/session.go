@@ -167,7 +167,15 @@ func (s *session) request(p *patience, body []byte, token, query, key string) (*
 	if s.edition != "" {
 		query += "&edition=" + s.edition
 	}
-	return s.requestInAnyEdition(p, body, token, query, key)
+	for {
+		r, err := s.requestInAnyEdition(p, body, token, query, key)
+		if err != errUnclaimed || s.tx == nil { // the leader runs each step of a transaction only once
+			return r, err
+		}
+		if err := p.wait(err.Error()); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // requestInAnyEdition is for ending a transaction, and for learning how it has ended.
@@ -194,9 +202,6 @@ func (s *session) requestInAnyEdition(p *patience, body []byte, token, query, ke
 	}
 	s.observe(p.node, r.term)
 	s.link.pinned = s.tx != nil && s.link.node != ""
-	if r.term != s.term && s.term != 0 { // a node without a copy responds to a greeting in the name of the leader
-		s.link.used = time.Time{}
-	}
 	if s.term = r.term; r.Code == OutcomeUnknown || r.cause == "unavailable" {
 		s.leave(p.node, &s.link)
 	}
@@ -241,7 +246,9 @@ func (s *session) autocommit(p *patience, statement *statement, body []byte) (r 
 	switch {
 	case err != nil && (inDoubt || p.endedInDoubt() && !statement.onlyReads()):
 		s.unsettled = func(p *patience) error { // any other request with its key excludes it
-			_, err := s.send(p, &s.link, s.prefix+"/db/execute?timeout=1s", []byte(`["SELECT 1"]`), key)
+			s.requestNumber++
+			target := s.prefix + "/db/execute?timeout=1s&repeat&request_number=" + strconv.FormatUint(s.requestNumber, 10)
+			_, err := s.send(p, &s.link, target, []byte(`["SELECT 1"]`), key)
 			return err
 		}
 		return nil, unknownOutcome("the statement", err)

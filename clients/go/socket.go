@@ -16,6 +16,7 @@ type watchedSocket struct {
 	check     func() error
 	canceled  func() error // also while data keeps arriving
 	deadline  time.Time
+	moved     int // the bytes that were read or written
 }
 
 // scheduleCheck keeps a deadline that is far enough away, because setting one can wake another thread.
@@ -33,7 +34,7 @@ func (s *watchedSocket) Read(buffer []byte) (int, error) {
 		}
 		s.scheduleCheck()
 		count, err := s.transport.Read(buffer)
-		if !errors.Is(err, os.ErrDeadlineExceeded) {
+		if s.moved += count; !errors.Is(err, os.ErrDeadlineExceeded) {
 			return count, err
 		}
 		if err := s.check(); err != nil {
@@ -46,6 +47,7 @@ func (s *watchedSocket) Write(data []byte) (written int, err error) {
 	for {
 		s.scheduleCheck()
 		count, err := s.transport.Write(data[written:])
+		s.moved += count
 		if written += count; !errors.Is(err, os.ErrDeadlineExceeded) {
 			return written, err
 		}

@@ -37,9 +37,8 @@ def shared_network():
 class Application:
     """One driver with a thread of its own, so that a statement that hangs fails the test."""
 
-    def __init__(self, name, url):
-        # By default, a JVM keeps the addresses of a name for 30 s.
-        with mock.patch.dict(os.environ, RQ_DRIVER=name, _JAVA_OPTIONS="-Dsun.net.inetaddr.ttl=0"):
+    def __init__(self, name, url, environment):
+        with mock.patch.dict(os.environ, RQ_DRIVER=name, **environment):
             self.driver = Driver(url)
         self.name, self.values, self.pause, self.thread = name, [], 0.0, ThreadPoolExecutor(1)
 
@@ -93,7 +92,7 @@ class Applications(list):
 
 
 @contextlib.contextmanager
-def applications(title, hosts, options="", database="main"):
+def applications(title, hosts, options="", database="main", **environment):
     network, started = shared_network(), Applications()
     network.heal()
     leader = network.cluster.leader()
@@ -104,7 +103,7 @@ def applications(title, hosts, options="", database="main"):
     url = f"rqlites://{hosts}/{database}?ca={network.folder}/client.pem{options}"
     with contextlib.ExitStack() as drivers:
         for name in DRIVERS:
-            started.append(each := Application(name, url))
+            started.append(each := Application(name, url, environment))
             drivers.callback(each.thread.shutdown)
             assert not drivers.enter_context(each.driver).failure, (name, each.driver.failure)
         started.run(lambda each: each.run("PRAGMA busy_timeout=60000"))
@@ -174,16 +173,15 @@ def run_cell(route, fault):
 
 
 CELLS = list(itertools.product(ROUTES, FAULTS))
-for cell in CELLS if LONG else [("a virtual address", "a frozen machine"), CELLS[COMMIT_SEED % len(CELLS)]]:
+for cell in CELLS if LONG else [("nginx in HTTP mode", "a frozen machine"), CELLS[COMMIT_SEED % len(CELLS)]]:
     globals()["test_" + "_with_".join(cell).lower().replace(" ", "_")] = functools.partial(run_cell, *cell)
 
 
 @contextlib.contextmanager
-def waiting_behind_a_lock(started, nodes, database="main"):
+def waiting_behind_a_lock(started, nodes):
     """Yields a function that checks that the same transactions still wait after four more probes of each driver."""
 
-    def ask(method, path, body=None):
-        return nodes[0].json(method, f"/d/{database}{path}", body)
+    ask = nodes[0].json
 
     def waiters():
         return {each["id"]: each["sql"] for each in ask("GET", "/activity")["transactions"] if not each["write_lock"]}
@@ -225,25 +223,27 @@ def test_a_long_statement_continues_although_new_connections_reach_other_nodes()
 
 
 @only_if(LONG, "./dev release-check")
-def test_a_long_statement_continues_on_a_node_without_a_copy_after_a_change_of_the_leader():
-    """Such a node responds to a greeting in the name of the leader. Here it knows the new one before the drivers do."""
+def test_a_long_statement_continues_behind_round_robin_while_another_node_is_frozen():
+    network = shared_network()
+    network.start_proxy("nginx")
+    with applications("a long statement behind nginx", PROXY + ":5002") as (_, started):
+        leader, (follower, other) = network.cluster.leader(), network.cluster.followers()
+        other.freeze()
+        with waiting_behind_a_lock(started, [leader, follower]) as outlast_probes:
+            for _ in range(3):
+                outlast_probes()
 
-    def named_leader():
-        relay.request("POST", "/d/shop/db/execute", ["DELETE FROM t WHERE 0"])
-        with contextlib.closing(relay.connect()) as connection:
-            connection.request("GET", "/d/shop/db/query?level=none&q=VALUES(0)")
-            return connection.getresponse().getheader("X-Rqlite-Served-By")
 
-    shared_network().heal()
-    relay, *copies = shared_network().cluster.nodes
+@only_if(LONG, "./dev release-check")
+def test_a_frozen_node_without_a_copy_of_the_database_is_noticed():
+    network = shared_network()
+    network.heal()
+    relay, *copies = network.cluster.nodes
     assert relay.request("PUT", "/databases/shop", {"nodes": [node.id for node in copies]})[0] == 201
-    with applications("a relayed statement", relay.host, database="shop") as (_, started):
-        before = named_leader()
-        wait_for(lambda: relay.request("POST", "/d/shop/leader?wait")[0] == 200, "a transfer")
-        wait_for(lambda: named_leader() not in (before, None), "the node to know the new leader")
-        started.run()
-        with waiting_behind_a_lock(started, [relay], "shop") as outlast_probes:
-            outlast_probes()
+    network.balance([relay.host])
+    with applications("a frozen relay", VIRTUAL, database="shop") as (_, started):
+        network.balance(ADDRESSES)
+        started.during(relay.freeze)
     relay.request("DELETE", "/databases/shop")
 
 
@@ -257,7 +257,8 @@ def test_a_name_is_resolved_again_after_a_failure():
     network = shared_network()
     network.resolve_to(ADDRESSES[:1] + ["10.0.0.200"])
     try:
-        with applications("a name with new addresses", NAME) as (_, started):
+        # By default, a JVM keeps the addresses of a name for 30 s.
+        with applications("a name with new addresses", NAME, _JAVA_OPTIONS="-Dsun.net.inetaddr.ttl=0") as (_, started):
             network.resolve_to(ADDRESSES[1:])
             time.sleep(5)  # for so long, Go keeps the contents of /etc/hosts
             started.during(network.cluster.nodes[0].kill)

@@ -20,7 +20,7 @@ TOP = HERE.parents[1]
 PROXIES = TOP / "build/debian/proxies"
 ADDRESSES, VIRTUAL, PROXY = ["10.0.0.1", "10.0.0.2", "10.0.0.3"], "10.0.0.99", "10.0.0.50"
 NAME = "db.example.com"
-# The hosts of the URL, and the proxy that serves them.
+# The hosts of the URL, and the proxy that serves them. In HTTP mode, both proxies use round robin for each request.
 ROUTES = {
     "a list of hosts": (",".join(ADDRESSES), None),
     "a name with three addresses": (NAME, None),
@@ -29,6 +29,7 @@ ROUTES = {
     "nginx in HTTP mode": (PROXY + ":5002", "nginx"),
     "HAProxy in TCP mode": (PROXY + ":5001", "haproxy"),
     "HAProxy in HTTP mode": (PROXY + ":5002", "haproxy"),
+    "HAProxy without health checks": (PROXY + ":5002", "haproxy unchecked"),
 }
 # Packets are dropped when they arrive, so that the sender's TCP notices nothing.
 TABLE = """add table ip faults; add chain ip faults arriving { type filter hook input priority 0; }
@@ -108,8 +109,9 @@ class Network(contextlib.ExitStack):
         self.stop_proxy()
         if not name:
             return
-        file = self.folder / "proxy.conf"
+        file, (name, _, is_unchecked) = self.folder / "proxy.conf", name.partition(" ")
         text = configuration or next((TOP / "examples/proxies").glob(name + ".*")).read_text()
+        text = text.replace(" check check-ssl", "") if is_unchecked else text
         text = text.replace("/etc/rqlite", str(self.folder)).replace("/usr/lib/nginx", f"{PROXIES}/usr/lib/nginx")
         kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
         paths = "".join(f"{kind}_temp_path {self.folder}/temp;" for kind in kinds)

@@ -328,11 +328,10 @@ def test_a_child_process_shares_neither_the_socket_nor_the_transaction():
 def test_a_probe_is_shared_neither_with_a_child_process_nor_across_tls_settings():
     def probe(scheme):
         settings = _url.parse(f"{scheme}://{node().http_addr}", {})
-        return _probes._recent_probe(settings.nodes[0], settings)
+        return _probes._prober_of(settings.nodes[0], settings)
 
-    secure, plain = probe("rqlites"), probe("rqlite")
-    wait_for(lambda: secure.is_alive is not None and plain.is_alive is not None, "both probes")
-    assert secure is not plain
+    plain = probe("rqlite")
+    assert probe("rqlite") is plain and probe("rqlites") is not plain
     if (child := os.fork()) == 0:
         status = 1
         try:

@@ -3,6 +3,7 @@
 import contextlib
 import dataclasses
 import os
+import secrets
 import threading
 import time
 from collections.abc import Callable
@@ -12,7 +13,8 @@ from ._cluster import Cluster, Patience
 from ._connection import LEGACY_TRANSACTION_CONTROL, Connection
 from ._errors import InterfaceError, OutcomeUnknown
 from ._http import (
-    SILENCE_SECONDS,
+    IDLE_SECONDS,
+    PROBE_SECONDS,
     ConnectTimeout,
     Exchange,
     Interrupted,
@@ -24,7 +26,7 @@ from ._http import (
     T,
     greeting_for,
 )
-from ._probes import Silence, note_response
+from ._probes import Silence, note_response, silence_seconds
 from ._rows import Converters
 from ._session import Session
 from ._socket import Broken, Silent, Socket
@@ -79,7 +81,8 @@ def _manage(method: str, settings: _url.Settings) -> None:
         raise InterfaceError("the URL names no database")
     cluster = Cluster(dataclasses.replace(settings, database=""))
     patience = Patience(settings.failover_timeout)
-    steps = cluster.send(method, "/databases/" + settings.database, b"", "", patience, reports_effects=False)
+    target = f"/databases/{settings.database}?request_number={secrets.randbits(48)}"
+    steps = cluster.send(method, target, b"", "", patience, reports_effects=False)
     with contextlib.closing(BlockingTransport(settings)) as transport:
         try:
             transport.run(steps)
@@ -144,41 +147,37 @@ class BlockingTransport:
             self._interrupted = False
             raise Interrupted("interrupted")
 
-    def _greet(self, connection: Socket | None, exchange: Exchange) -> Socket:
+    def _prepare(self, connection: Socket | None, exchange: Exchange) -> Socket:
         """Returns a connection that works: this one or a new one."""
-        node, seconds = exchange.node, exchange.greeting_seconds(is_new=not connection)
         with contextlib.ExitStack() as unless_kept:
             try:
-                connection = connection or self._connect(exchange)
-                unless_kept.callback(connection.close)
-                response = connection.ask(greeting_for(self._settings, node), seconds)
-                if response.closes or not connection.is_idle():
-                    return self._connect(exchange)
+                if connection:
+                    unless_kept.callback(connection.close)
+                    greeting = greeting_for(self._settings, exchange.node)
+                    response = connection.ask(greeting, min(exchange.connect_seconds, PROBE_SECONDS))
+                    if not response.closes and connection.is_idle():
+                        unless_kept.pop_all()
+                        return connection
+                connection = Socket(exchange.node, self._settings.tls(), exchange.connect_seconds)
             except Silent as error:
                 raise ConnectTimeout(error) from None
             except (Broken, Lost) as error:
                 raise NotSent(error) from error.__cause__
-            connection.served_by = response.served_by
-            unless_kept.pop_all()
-            return connection
-
-    def _connect(self, exchange: Exchange) -> Socket:
-        connection = Socket(exchange.node, self._settings.tls(), exchange.connect_seconds)
         if self._settings.tls_files:  # without a handshake, only the node's kernel has responded
-            note_response(exchange.node, "")
+            note_response(exchange.node)
         return connection
 
     def _exchange(self, exchange: Exchange) -> Response:
         if self._idle and not (self._idle.node == exchange.node and self._idle.is_idle()):
             self.close()
         connection, self._idle, now = self._idle, None, time.monotonic()
-        if not connection or now - self._used > exchange.idle_seconds:
-            connection, now = self._greet(connection, exchange), time.monotonic()
+        if not connection or now - self._used > IDLE_SECONDS:
+            connection, now = self._prepare(connection, exchange), time.monotonic()
         self._used = now
         try:
             response = self._await_response(connection, exchange)
             if response.status < 300:
-                note_response(exchange.node, connection.served_by)
+                note_response(exchange.node)
             self._idle = None if response.closes else connection
             return response
         finally:
@@ -189,27 +188,32 @@ class BlockingTransport:
         reader = ResponseReader()
         silence: Silence | None = None
         unsent: bytes | memoryview = exchange.request
-        left = exchange.seconds
+        left, seconds = exchange.seconds, silence_seconds(exchange.node)
         deadline = self._used + left
-        while True:
-            seconds = silence.seconds if silence else SILENCE_SECONDS
-            seconds = seconds if seconds < left else left
-            try:
-                if unsent:
-                    count = connection.send(unsent[: 1 << 20], seconds)
-                    unsent = memoryview(unsent)[count:] if count < len(unsent) else b""
-                if not unsent and (response := reader.feed(connection.receive(seconds))):
-                    return response
-                silence = None
-            except Silent:
-                self._check_interrupted()
-                if time.monotonic() >= deadline:
-                    raise Interrupted("statement_timeout has passed") from None
-                connection.check_acknowledgments()
-                silence = silence or Silence(exchange.node, self._settings, connection.served_by)
-                silence.check()
-            except Broken as error:
-                if not unsent:
-                    raise Lost(error) from error
-                unsent = b""  # the node may have responded without reading all of it
-            left = deadline - time.monotonic()
+        try:
+            while True:
+                seconds = seconds if seconds < left else left
+                try:
+                    if unsent:
+                        count = connection.send(unsent[: 1 << 20], seconds)
+                        unsent = memoryview(unsent)[count:] if count < len(unsent) else b""
+                    if not unsent and (response := reader.feed(connection.receive(seconds))):
+                        return response
+                    if silence:
+                        silence.end()
+                    silence, seconds = None, silence_seconds(exchange.node)
+                except Silent:
+                    self._check_interrupted()
+                    if time.monotonic() >= deadline:
+                        raise Interrupted("statement_timeout has passed") from None
+                    connection.check_acknowledgments()
+                    silence = silence or Silence(exchange.node, self._settings, exchange.request)
+                    seconds = silence.check()
+                except Broken as error:
+                    if not unsent:
+                        raise Lost(error) from error
+                    unsent = b""  # the node may have responded without reading all of it
+                left = deadline - time.monotonic()
+        finally:
+            if silence:
+                silence.end()

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from ._errors import Error, OperationalError, error_named
 from ._http import (
     CONNECT_SECONDS,
-    IDLE_SECONDS,
     PROBE_SECONDS,
     ConnectTimeout,
     Exchange,
@@ -17,6 +16,7 @@ from ._http import (
     Response,
     Steps,
     T,
+    Unclaimed,
     request_for,
 )
 from ._probes import Choice, is_only_busy
@@ -47,7 +47,7 @@ class Patience:
     """The time that one operation may spend on failures. It begins with the first of them."""
 
     _deadline: float | None = None
-    _pause = 0.0
+    pause = 0.0
     # It grows with each timeout. In a burst, abandoned handshakes would keep the nodes from finishing any.
     connect_seconds = CONNECT_SECONDS
     failures = 0  # of connections, since the first that made the operation leave its node
@@ -66,7 +66,7 @@ class Patience:
         now = time.monotonic()
         if self._deadline is None:
             self._deadline = now + self._seconds
-        pause, self._pause = self._pause, min(2 * self._pause + 0.01, 0.25)
+        pause, self.pause = self.pause, min(2 * self.pause + 0.01, 0.25)
         return pause if now < self._deadline else None
 
     def wait(self, failure: object) -> Steps[None]:
@@ -116,7 +116,6 @@ class Cluster:
         self._choice = _choices.setdefault(key, Choice(settings.nodes))
         self._node = self._choice.node
         self._failed: Node | None = None
-        self._idle_seconds = IDLE_SECONDS
 
     def send(
         self, method: str, target: str, body: bytes, headers: str, patience: Patience, reports_effects: bool = True
@@ -131,9 +130,7 @@ class Cluster:
             is_quick = 0 < patience.failures <= _QUICK_ATTEMPTS and len(self._choice.nodes) == 1
             connect_seconds = _QUICK_CONNECT_SECONDS if is_quick else patience.connect_seconds
             try:
-                response: Response = yield Exchange(
-                    node, request, self.settings.statement_timeout, connect_seconds, self._idle_seconds
-                )
+                response: Response = yield Exchange(node, request, self.settings.statement_timeout, connect_seconds)
             except NotSent as error:
                 failures[node] = str(error)
                 if isinstance(error, ConnectTimeout) and not is_quick:
@@ -146,8 +143,10 @@ class Cluster:
                     untrusted[node] = _certificate_advice(error.__cause__)
             except Lost as error:
                 patience.failures += 1
+                if isinstance(error, Unclaimed):  # the other nodes need no pause
+                    patience.pause = 0.0
                 self.leave()
-                raise Lost(f"{node}: {error}") from error
+                raise type(error)(f"{node}: {error}") from error
             else:
                 if response.status < 300:
                     return response
@@ -183,9 +182,7 @@ class Cluster:
             return text
         raise _refusal(status, text)
 
-    def observe(self, term: int, previous: int) -> None:
-        # A node without a copy responds to a greeting in the name of the leader, so a new term needs another.
-        self._idle_seconds = IDLE_SECONDS if term == previous or not previous else -1.0
+    def observe(self, term: int) -> None:
         if self._node:
             self._choice.observe(self._node, term, self.settings)
 

@@ -13,9 +13,9 @@ from ._spool import Spool
 from ._url import Node, Settings
 
 CONNECT_SECONDS = 2.0
-SILENCE_SECONDS = 0.5  # of a node, after which the transport checks on another connection that it is alive
+SILENCE_SECONDS = 0.5  # of a request, after which the transport asks about it on another connection
 PROBE_SECONDS = 1.0
-IDLE_SECONDS = 2.0  # of a connection, after which it is greeted again before it gets a request
+IDLE_SECONDS = 2.0  # of a connection, after which it is greeted before it gets a request
 _HEAD_MAX = 1 << 20
 _UNSPOOLED_BYTES_MAX = 1 << 20
 
@@ -32,6 +32,10 @@ class Lost(Exception):
     """The node may have received the request, but there is no complete response."""
 
 
+class Unclaimed(Lost):
+    """A node has reported that only a silent member can have the request."""
+
+
 class Interrupted(Exception):
     """As Lost, because Exchange.seconds has passed or the application has asked for it."""
 
@@ -42,10 +46,6 @@ class Exchange:
     request: bytes
     seconds: float  # may be infinite
     connect_seconds: float = CONNECT_SECONDS
-    idle_seconds: float = IDLE_SECONDS
-
-    def greeting_seconds(self, is_new: bool) -> float:
-        return min(self.connect_seconds, max(self.seconds, PROBE_SECONDS) if is_new else PROBE_SECONDS)
 
 
 @dataclass(slots=True)
@@ -55,10 +55,6 @@ class Response:
     body: bytes = b""
     closes: bool = False  # the connection cannot take another request
     spool: Spool | None = None  # has the rows, which the body then lacks
-
-    @property
-    def served_by(self) -> str:
-        return self.headers.get("x-rqlite-served-by", "")
 
 
 T = TypeVar("T")
@@ -75,7 +71,7 @@ def request_for(
 
 
 def greeting_for(settings: Settings, node: Node) -> bytes:
-    """Its response shows that a connection works, and names the node at its other end."""
+    """Any response shows that a connection works."""
     return request_for(settings, node, "POST", settings.prefix + "/db/query?level=none", b'["VALUES(0)"]')
 
 

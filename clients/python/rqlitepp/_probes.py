@@ -1,4 +1,4 @@
-"""What the connections of a process know together: whether a node is alive, and which one is the leader.
+"""What the connections of a process know together: whether their requests are alive, and which node is the leader.
 
 Each probe runs on a short-lived thread that nobody waits for. It thus belongs to no statement, task or event loop, and
 survives their cancellation.
@@ -9,17 +9,21 @@ import functools
 import ipaddress
 import math
 import os
+import queue
+import re
 import threading
 import time
 from collections.abc import Callable
 from typing import Any
 
-from ._http import IDLE_SECONDS, PROBE_SECONDS, SILENCE_SECONDS, Lost, greeting_for, request_for
+from ._http import IDLE_SECONDS, PROBE_SECONDS, SILENCE_SECONDS, Lost, Unclaimed, request_for
 from ._socket import Broken, Silent, Socket, addresses_of
 from ._url import Node, Settings
 
-_ATTEMPTS_MAX = 30  # to reach one node through an address of several
-_ATTEMPT_PAUSE_SECONDS, _SHARED_ATTEMPT_PAUSE_SECONDS = 0.25, 0.05
+_NUMBERS_MAX = 200  # in one probe, for the sake of a proxy's buffers
+# While a member is silent, a proxy may keep giving it requests. A driver then hurries, as far as probes are fast.
+_HURRY_SECONDS, _SILENCE_SECONDS_MIN = 10.0, 0.1
+_ATTEMPTS, _HURRIED_ATTEMPTS = 4, 10
 _POLL_SECONDS = 0.02
 _SEARCH_PAUSE_SECONDS = 2.0
 _SEARCHES_PER_TERM = 3
@@ -27,98 +31,123 @@ _SEARCHES_PER_TERM = 3
 _LEADER_CHECK = "/db/query?redirect&level=linearizable&q=SELECT+1"
 
 
-class _Probe:
-    """Checks one node. Its address may be that of a load balancer, so a response of another node does not count."""
+class _Prober:
+    """Asks whichever node an address leads to about the requests that wait for that address."""
 
-    def __init__(self, node: Node, settings: Settings, served_by: str, previous: "_Probe | None") -> None:
-        self.begun = time.monotonic()
-        self.is_alive: bool | None = None
-        self._node, self._settings, self._served_by = node, settings, served_by
-        self._connection: Socket | None = None  # to that node. It is kept, because new ones may stop reaching it
-        if previous and previous.is_alive and self.begun - previous.begun < IDLE_SECONDS:
-            self._connection, previous._connection = previous._connection, None
-        self._was_reached = self._is_shared = False
-        _in_background(self._run)
+    def __init__(self, node: Node) -> None:
+        self.waiters: dict[Silence, None] = {}
+        self.has_new_waiter = False
+        self._node = node
+        self._running = threading.Lock()
+        self._begun = -math.inf
+        self._count = 0
+        self._slowest = 0.0  # of the recent attempts
+        self._connection: Socket | None = None  # it is kept, because new ones may stop reaching a live node
 
-    def _run(self) -> None:
-        request = request_for(self._settings, self._node, "GET", "/readyz?noleader")
+    def start_if_due(self, settings: Settings) -> None:
+        age = time.monotonic() - self._begun
+        is_due = age >= (silence_seconds(self._node) if self.has_new_waiter else SILENCE_SECONDS)
+        if is_due and not self._running.locked():
+            self._begun, self._count, self.has_new_waiter = time.monotonic(), self._count + 1, False
+            self._connection = self._connection if age < IDLE_SECONDS else None
+            _in_background(lambda: self._run(settings))
+
+    def _run(self, settings: Settings) -> None:
+        with self._running:
+            waiters = list(self.waiters.copy())
+            for first in range(0, len(waiters), _NUMBERS_MAX):
+                asked = waiters[first : first + _NUMBERS_MAX]
+                lost = self._ask(settings, ",".join(waiter.number for waiter in asked))
+                if lost is None:
+                    for waiter in () if is_only_busy(self._node) else self.waiters.copy():
+                        waiter.failure = Lost("the node does not respond")
+                    return
+                if lost:
+                    seconds = min(max(2 * self._slowest, _SILENCE_SECONDS_MIN), SILENCE_SECONDS)
+                    _hurries[self._node] = (time.monotonic() + _HURRY_SECONDS, seconds)
+                for waiter in asked:
+                    if waiter.number in lost.split(","):
+                        waiter.failure = Unclaimed("the request has reached no node that responds")
+
+    def _ask(self, settings: Settings, numbers: str) -> str | None:
+        """X-Rqlite-Lost, or None without a response. The attempts overlap, because some may get a silent node."""
+
+        def attempt(connection: Socket | None) -> None:
+            begun = time.monotonic()
+            try:
+                if not connection or not connection.is_idle():
+                    connection = Socket(self._node, settings.tls(), PROBE_SECONDS, addresses)
+                response = connection.ask(request, PROBE_SECONDS)
+                self._slowest = max(time.monotonic() - begun, self._slowest / 2)
+                responses.put((response.headers.get("x-rqlite-lost", ""), None if response.closes else connection))
+            except (Broken, Lost, Silent, OSError) as error:
+                # A node that is shutting down still finishes its requests; one that has exited has closed ours.
+                if isinstance(error, Lost) or isinstance(error.__cause__, ConnectionError):
+                    responses.put(("", None))
+
+        request = request_for(settings, self._node, "GET", "/readyz?noleader&requests=" + numbers)
+        responses: queue.Queue[tuple[str, Socket | None]] = queue.Queue()
         try:
-            is_alive = bool(self._connection and self._connection.is_idle()) or self._reach()
-            if (connection := self._connection) and connection.ask(request, PROBE_SECONDS).closes:
-                self._connection = None
-        except (Broken, Lost, Silent, OSError) as error:
-            is_alive, self._connection = isinstance(error, Lost) or isinstance(error.__cause__, ConnectionError), None
-        self.is_alive = is_alive
-
-    def _reach(self) -> bool:
-        """The attempts overlap, because some may get a silent node. They stay open, so a balancer prefers others."""
-        addresses, opened, ended = addresses_of(self._node), list[Socket](), threading.Semaphore(0)
-        self._connection, attempts, deadline = None, 0, time.monotonic() + PROBE_SECONDS
-        while not self._was_reached and (left := deadline - time.monotonic()) > 0:
-            if attempts < _ATTEMPTS_MAX:
-                attempts += 1
-                deadline = time.monotonic() + PROBE_SECONDS if self._is_shared else deadline
-                _in_background(lambda: self._attempt(addresses, opened, ended))
-            pause = _SHARED_ATTEMPT_PAUSE_SECONDS if self._is_shared else _ATTEMPT_PAUSE_SECONDS
-            ended.acquire(timeout=min(left, pause))
-        return self._was_reached
-
-    def _attempt(self, addresses: list[Any], opened: list[Socket], ended: threading.Semaphore) -> None:
-        try:
-            opened.append(connection := Socket(self._node, self._settings.tls(), PROBE_SECONDS, addresses))
-            response = connection.ask(greeting_for(self._settings, self._node), PROBE_SECONDS)
-            if self._served_by and response.served_by not in ("", self._served_by):
-                self._is_shared = True
-            elif not self._was_reached:
-                is_same = response.served_by == self._served_by and not response.closes
-                self._connection, self._was_reached = connection if is_same else None, True
-        except (Broken, Lost, Silent, OSError) as error:
-            # A node that is shutting down still finishes its requests; one that has exited has closed ours.
-            if isinstance(error, Lost) or isinstance(error.__cause__, ConnectionError):
-                self._was_reached = True
-        ended.release()
+            addresses: list[Any] = [] if self._connection else addresses_of(self._node)
+        except (Broken, OSError):
+            return None
+        pause = silence_seconds(self._node) / 2
+        is_hurried = pause < SILENCE_SECONDS / 2
+        if is_hurried and self._count % 3 == 0:  # or round robin could give each resend to the same node
+            _in_background(functools.partial(attempt, None))
+        for _ in range(_HURRIED_ATTEMPTS if is_hurried else _ATTEMPTS):
+            kept, self._connection = self._connection, None
+            _in_background(functools.partial(attempt, kept))
+            with contextlib.suppress(queue.Empty):
+                lost, self._connection = responses.get(timeout=pause)
+                return lost
+            pause = min(2 * pause, SILENCE_SECONDS / 2)
+        return None
 
 
-# The keys of both have the process ID, because a child has none of its parent's threads.
-_latest: dict[object, _Probe] = {}
-_locks: dict[int, contextlib.AbstractContextManager[object]] = {}
-_responses: dict[tuple[Node, str], float] = {}  # the time of the latest from each address and node behind it
+_probers: dict[object, _Prober] = {}  # the key has the process ID, because a child has none of its parent's threads
+_responses: dict[Node, float] = {}  # the time of the latest
+_hurries: dict[Node, tuple[float, float]] = {}  # until when, and with which time of silence
 
 
-def note_response(node: Node, served_by: str) -> None:
-    _responses[node, served_by] = time.monotonic()
+def note_response(node: Node) -> None:
+    _responses[node] = time.monotonic()
 
 
-def is_only_busy(node: Node, served_by: str | None = None) -> bool:
+def is_only_busy(node: Node) -> bool:
     """Explains a slow handshake. If all connections left the node, their handshakes would overload the next."""
-    times = [at for key, at in _responses.copy().items() if key[0] == node and served_by in (None, key[1])]
-    return time.monotonic() - max(times, default=-math.inf) < PROBE_SECONDS
+    return time.monotonic() - _responses.get(node, -math.inf) < PROBE_SECONDS
 
 
-def _recent_probe(node: Node, settings: Settings, served_by: str = "") -> _Probe:
-    key = (os.getpid(), node, settings.tls_files, served_by)
-    with _locks.setdefault(os.getpid(), threading.RLock()):
-        if key not in _latest or time.monotonic() >= _latest[key].begun + SILENCE_SECONDS:
-            _latest[key] = _Probe(node, settings, served_by, _latest.get(key))
-        return _latest[key]
+def silence_seconds(node: Node) -> float:
+    """After so long without progress, a request needs a Silence."""
+    hurry = _hurries and _hurries.get(node)
+    return hurry[1] if hurry and time.monotonic() < hurry[0] else SILENCE_SECONDS
+
+
+def _prober_of(node: Node, settings: Settings) -> _Prober:
+    return _probers.setdefault((os.getpid(), node, settings.tls_files), _Prober(node))
 
 
 class Silence:
-    """One connection's wait for its node."""
+    """One request's wait, until end() is called."""
 
-    def __init__(self, node: Node, settings: Settings, served_by: str) -> None:
-        self._node, self._settings, self._served_by = node, settings, served_by
-        self._probe: _Probe | None = None
-        self.seconds = SILENCE_SECONDS  # until the next check()
+    def __init__(self, node: Node, settings: Settings, request: bytes) -> None:
+        found = re.match(rb"[^\r]*request_number=(\d+)", request)
+        self.number = found[1].decode() if found else "0"
+        self.failure: Lost | None = None
+        self._settings, self._prober, self._begun = settings, _prober_of(node, settings), time.monotonic()
+        self._prober.waiters[self], self._prober.has_new_waiter = None, True
 
-    def check(self) -> None:
-        """Raises Lost if the node has failed."""
-        if not self._probe or self._probe.is_alive or is_only_busy(self._node, self._served_by):
-            self._probe = _recent_probe(self._node, self._settings, self._served_by)
-        if self._probe.is_alive is False and not is_only_busy(self._node, self._served_by):
-            raise Lost("the node does not respond")
-        age = time.monotonic() - self._probe.begun
-        self.seconds = max((SILENCE_SECONDS if age < SILENCE_SECONDS else PROBE_SECONDS) - age, _POLL_SECONDS)
+    def check(self) -> float:
+        """Raises Lost, or returns the time until the next check."""
+        if self.failure:
+            raise self.failure
+        self._prober.start_if_due(self._settings)
+        return min(max((time.monotonic() - self._begun) / 10, _POLL_SECONDS), SILENCE_SECONDS)
+
+    def end(self) -> None:
+        self._prober.waiters.pop(self, None)
 
 
 class Choice:

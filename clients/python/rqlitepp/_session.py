@@ -1,7 +1,7 @@
 """One SQL session over POST /db/session, with the retries and replays of docs/design/0028-drivers.md.
 
 It does no I/O of its own (_http.py). Invariants:
-  1. A statement of a transaction is never sent twice with the same transaction ID, except COMMIT.
+  1. A statement of a transaction is never sent twice with the same transaction ID, except COMMIT and an unclaimed one.
   2. A transaction is replayed only if its earlier copy can no longer commit.
   3. While `_aborted` is set, no statement reaches the server.
   4. A write whose outcome was reported as unknown cannot take effect after a later one.
@@ -20,7 +20,7 @@ from . import _release5
 from ._cluster import Cluster, Patience, Stale, Unavailable, WrongEdition, until_responded, within
 from ._errors import Error, NotSupportedError, OperationalError, OutcomeUnknown, TransactionAborted, error_named
 from ._foreign_keys import ForeignKeys, check_for_actions, explained
-from ._http import Interrupted, Lost, Steps
+from ._http import Interrupted, Lost, Steps, Unclaimed
 from ._insert_id import WantedRowid
 from ._reply import Reply
 from ._statement import Parameters, Statement, examine
@@ -240,13 +240,22 @@ class Session:
         self, body: bytes, patience: Patience, token: str, query: str = "", headers: str = "", only_ends: bool = False
     ) -> Steps[Reply]:
         """A request that only ends a transaction must learn the outcome in any edition."""
-        self._request_number += 1
         query += f"&edition={self.settings.edition}" if self.settings.edition and not only_ends else ""
-        target = f"{self._target}&request_number={self._request_number}{query}" + (token and f"&session={token}")
-        target += "&level=" + ("linearizable" if self._transaction else self.settings.level) + self.settings.lease
+        query += (token and f"&session={token}") + "&level="
+        query += ("linearizable" if self._transaction else self.settings.level) + self.settings.lease
         headers += _OWN_CONNECTION if self._transaction else ""
-        reply = Reply((yield from self._cluster.send("POST", target, body, headers, patience)), self._request_number)
-        self._cluster.observe(reply.term, self._term)
+        while True:
+            self._request_number += 1
+            target = f"{self._target}&request_number={self._request_number}{query}"
+            try:
+                response = yield from self._cluster.send("POST", target, body, headers, patience)
+                break
+            except Unclaimed as error:  # the leader runs each step of a transaction only once
+                if only_ends or not self._transaction:
+                    raise
+                yield from patience.wait(error)
+        reply = Reply(response, self._request_number)
+        self._cluster.observe(reply.term)
         self._term, self._feature_version = reply.term, reply.feature_version
         if reply.code == "OUTCOME_UNKNOWN" or reply.cause == "unavailable":
             self._cluster.leave()
@@ -478,7 +487,8 @@ class Session:
         def attempt() -> Steps[object]:
             if isinstance(write, Transaction):
                 return self._discard(write, patience)
-            target = self.settings.prefix + "/db/execute?timeout=1s"
+            self._request_number += 1
+            target = f"{self.settings.prefix}/db/execute?timeout=1s&repeat&request_number={self._request_number}"
             return self._cluster.send("POST", target, b'["SELECT 1"]', write, patience)
 
         try:

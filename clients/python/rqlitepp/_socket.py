@@ -79,7 +79,6 @@ class Socket:
     """The constructor and the functions that take `seconds` raise Broken or Silent."""
 
     _socket: socket.socket
-    served_by = ""  # the node at its other end; empty: unknown
 
     def __init__(self, node: Node, tls: ssl.SSLContext | None, seconds: float, addresses: Sequence[Any] = ()) -> None:
         self.node = node

@@ -9,7 +9,8 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 from ._http import (
-    SILENCE_SECONDS,
+    IDLE_SECONDS,
+    PROBE_SECONDS,
     ConnectTimeout,
     Exchange,
     Interrupted,
@@ -20,7 +21,7 @@ from ._http import (
     Steps,
     greeting_for,
 )
-from ._probes import Silence, is_address, note_response
+from ._probes import Silence, is_address, note_response, silence_seconds
 from ._socket import check_acknowledgments, enable_keepalive
 from ._url import Node, Settings
 
@@ -39,7 +40,6 @@ class StreamTransport:
         self._lock = asyncio.Lock()
         self._streams: Streams | None = None
         self._node: Node | None = None
-        self._served_by = ""  # the node at the other end of the streams; empty: unknown
         self._used = 0.0  # when their latest exchange began
         self._process = os.getpid()
 
@@ -86,48 +86,57 @@ class StreamTransport:
         if self._streams and (self._node != exchange.node or _is_closed(self._streams)):
             self.close()
         streams, now = self._streams, asyncio.get_running_loop().time
-        if not streams or now() - self._used > exchange.idle_seconds:
-            streams = await self._greet(exchange)
-        (incoming, outgoing), reader, self._used = streams, ResponseReader(), now()
-        deadline, resumed = self._used + exchange.seconds, self._used
+        if not streams or now() - self._used > IDLE_SECONDS:
+            streams = await self._prepare(exchange)
+        reader, self._used = ResponseReader(), now()
+        streams[1].write(exchange.request)
+        while not (response := reader.feed(await self._receive(streams, exchange))):
+            pass
+        if response.status < 300:
+            note_response(exchange.node)
+        if response.closes:
+            self.close()
+        return response
+
+    async def _receive(self, streams: Streams, exchange: Exchange) -> bytes:
+        (incoming, outgoing), now = streams, asyncio.get_running_loop().time
+        deadline, seconds = self._used + exchange.seconds, silence_seconds(exchange.node)
         silence: Silence | None = None
-        outgoing.write(exchange.request)
-        while True:
-            seconds = silence.seconds if silence else SILENCE_SECONDS
-            try:
-                async with asyncio.timeout_at(min(resumed + seconds, deadline)):
-                    data = await incoming.read(1 << 16)
-            except TimeoutError as error:
-                if error.errno:  # from the kernel
-                    raise Lost(error) from error
-                if (resumed := now()) >= deadline:
-                    raise Interrupted("statement_timeout has passed") from None
+        try:
+            while True:
+                unsent = _unsent_bytes(outgoing)
+                try:
+                    async with asyncio.timeout_at(min(now() + seconds, deadline)):
+                        return await incoming.read(1 << 16)
+                except OSError as error:
+                    if error.errno or not isinstance(error, TimeoutError):  # the kernel's timeout has a number
+                        raise Lost(error) from error
+                if now() >= deadline:
+                    raise Interrupted("statement_timeout has passed")
                 if connection := outgoing.get_extra_info("socket"):
                     check_acknowledgments(connection)
-                silence = silence or Silence(exchange.node, self._settings, self._served_by)
-                silence.check()
-                continue
-            except OSError as error:
-                raise Lost(error) from error
-            if response := reader.feed(data):
-                if response.status < 300:
-                    note_response(exchange.node, self._served_by)
-                if response.closes:
-                    self.close()
-                return response
-            silence, resumed = None, now()
+                if _unsent_bytes(outgoing) == unsent:
+                    silence = silence or Silence(exchange.node, self._settings, exchange.request)
+                    seconds = silence.check()
+                elif silence:
+                    silence.end()
+                    silence, seconds = None, silence_seconds(exchange.node)
+        finally:
+            if silence:
+                silence.end()
 
-    async def _greet(self, exchange: Exchange) -> Streams:
+    async def _prepare(self, exchange: Exchange) -> Streams:
         """Returns a connection that works: the present one or a new one."""
-        reader, seconds = ResponseReader(), exchange.greeting_seconds(is_new=not self._streams)
         try:
-            streams = self._streams or await self._open(exchange)
-            streams[1].write(greeting_for(self._settings, exchange.node))
-            async with asyncio.timeout(seconds):
-                while not (response := reader.feed(await streams[0].read(1 << 16))):
-                    pass
-            self._served_by = response.served_by
-            return await self._open(exchange) if response.closes or _is_closed(streams) else streams
+            if streams := self._streams:
+                reader = ResponseReader()
+                streams[1].write(greeting_for(self._settings, exchange.node))
+                async with asyncio.timeout(min(exchange.connect_seconds, PROBE_SECONDS)):
+                    while not (response := reader.feed(await streams[0].read(1 << 16))):
+                        pass
+                if not response.closes and not _is_closed(streams):
+                    return streams
+            return await self._open(exchange)
         except TimeoutError:
             raise ConnectTimeout("timed out") from None
         except (OSError, Lost) as error:
@@ -138,11 +147,11 @@ class StreamTransport:
         hosts = await _resolve(exchange.node)
         async with asyncio.timeout(exchange.connect_seconds):
             streams = await self._connect(exchange.node, hosts)
-        self._streams, self._node, self._served_by = streams, exchange.node, ""
+        self._streams, self._node = streams, exchange.node
         if connection := streams[1].get_extra_info("socket"):
             enable_keepalive(connection)
         if self._settings.tls_files:  # without a handshake, only the node's kernel has responded
-            note_response(exchange.node, "")
+            note_response(exchange.node)
         return streams
 
     async def _connect(self, node: Node, hosts: list[str]) -> Streams:
@@ -164,6 +173,10 @@ async def _resolve(node: Node) -> list[str]:
         return [node.address or node.host]
     found = await asyncio.get_running_loop().getaddrinfo(node.host, node.port, type=socket.SOCK_STREAM)
     return [str(address[0]) for *_, address in found]
+
+
+def _unsent_bytes(outgoing: asyncio.StreamWriter) -> int:
+    return 0 if outgoing.is_closing() else outgoing.transport.get_write_buffer_size()
 
 
 def _is_closed(streams: Streams) -> bool:

@@ -1,8 +1,18 @@
 import { type Deadline, untilAborted } from "./deadline";
-import { asError, GaveUp, INTERRUPTED, Lost, RqliteError, StaleToken, UNAVAILABLE, WrongEdition } from "./errors";
+import {
+  asError,
+  GaveUp,
+  INTERRUPTED,
+  Lost,
+  RqliteError,
+  StaleToken,
+  UNAVAILABLE,
+  Unclaimed,
+  WrongEdition,
+} from "./errors";
 import type { Response } from "./http";
 import { CONNECT_MS, ConnectTimeout, type Link, type Request } from "./link";
-import { Choice } from "./probes";
+import { Choice, Prober } from "./probes";
 import type { Settings } from "./url";
 
 const STATUS_CODES: Record<number, string> = { 404: UNAVAILABLE, 413: "SQLITE_TOOBIG" };
@@ -27,18 +37,23 @@ export class Cluster {
       if (!node || deadline.signal?.aborted) throw new GaveUp("interrupted before a node was reached", INTERRUPTED);
       deadline.node = node;
       const isQuick = deadline.failures > 0 && deadline.failures <= QUICK_ATTEMPTS && this.choice.nodes.length === 1;
+      request.connectMs = isQuick ? QUICK_CONNECT_MS : CONNECT_MS;
       const exchange = () => link.exchange(node, request, deadline.signal);
-      const greeted = link.greet(node, isQuick ? QUICK_CONNECT_MS : CONNECT_MS, deadline.signal);
+      const greeted = link.greet(node, deadline.signal);
       const response = await (greeted ? greeted.then(exchange) : exchange()).catch(asError);
-      if (!(response instanceof Error) && response.status === 200) return this.choice.responded(node, link.servedBy);
+      if (!(response instanceof Error) && response.status === 200) return;
       const error = response instanceof Error ? response : failureOf(request, response, deadline);
       if (error instanceof RqliteError) throw error;
       const isOnlyBusy =
         response instanceof Error
-          ? error instanceof ConnectTimeout && !isQuick && this.choice.isOnlyBusy(node)
+          ? error instanceof ConnectTimeout && !isQuick && Prober.of(this.settings, node).isOnlyBusy
           : response.isBusy;
       if (response instanceof Error && !isOnlyBusy) deadline.failures++;
       if (!deadline.signal?.aborted && !isOnlyBusy) this.leave(node, link);
+      if (error instanceof Unclaimed) {
+        deadline.pauseMs = 0; // the other nodes need none
+        throw error;
+      }
       if (error instanceof Lost) throw new Lost(`${node}: ${error.message}`);
 
       const { code = "" } = error as NodeJS.ErrnoException;

@@ -10,8 +10,8 @@ export class Deadline {
   rejections = 0;
   /** Of connections, since the first that made the operation leave its node. */
   failures = 0;
+  pauseMs = 0;
   #end: number | undefined;
-  #pauseMs = 0;
 
   constructor(
     private readonly timeoutMs: number,
@@ -28,8 +28,8 @@ export class Deadline {
     if (!this.signal?.aborted && performance.now() >= this.#end) {
       throw new GaveUp(`the cluster was unavailable for ${this.timeoutMs / 1000}s: ${failure}`, UNAVAILABLE);
     }
-    await sleep(this.#pauseMs, undefined, { signal: this.signal }).catch(ignore);
-    this.#pauseMs = Math.min(2 * this.#pauseMs + 10, PAUSE_MAX_MS);
+    await sleep(this.pauseMs, undefined, { signal: this.signal }).catch(ignore);
+    this.pauseMs = Math.min(2 * this.pauseMs + 10, PAUSE_MAX_MS);
     if (this.signal?.aborted) throw new GaveUp(`interrupted: ${failure}`, INTERRUPTED);
   }
 }

@@ -63,6 +63,9 @@ export class Lost extends Error {
   override readonly name = "Lost";
 }
 
+/** A node has reported that only a silent member can have the request. */
+export class Unclaimed extends Lost {}
+
 interface Wrapper {
   rawCode?: unknown;
   cause?: Wrapper; // Drizzle

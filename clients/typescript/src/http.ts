@@ -6,7 +6,7 @@ const LINES_BYTES_MAX = 1 << 16; // of the head, or between two chunks
 const TEXT_BYTES = 512; // decoded at once; enough for a node's head
 const STATUS_LINE = /^HTTP\/1\.[01] [1-5]\d\d(?: |$)/;
 const USED_HEADER =
-  /^(?:content-length|transfer-encoding|connection|retry-after|x-rqlite-(?:cause|effect|overloaded|served-by)):/i;
+  /^(?:content-length|transfer-encoding|connection|retry-after|x-rqlite-(?:cause|effect|overloaded|lost)):/i;
 const CHUNK_SIZE = /^[0-9a-f]{1,13}[ \t]*(?:;|$)/i;
 
 type State = "status" | "headers" | "body" | "chunk size" | "chunk" | "chunk end" | "trailers" | "complete";
@@ -15,7 +15,7 @@ export interface Response {
   status: number;
   cause: string;
   effect: string;
-  servedBy: string;
+  lost: string; // X-Rqlite-Lost
   isBusy: boolean; // the node works, and asks for a pause
 }
 
@@ -24,7 +24,7 @@ export class ResponseParser implements Response {
   status = 0;
   cause = "";
   effect = "";
-  servedBy = "";
+  lost = "";
   /** Whether the connection can take another request after the complete response. */
   keepsAlive = false;
   #asksForPause = false;
@@ -140,8 +140,8 @@ export class ResponseParser implements Response {
       case "x-rqlite-cause":
         this.cause = value;
         break;
-      case "x-rqlite-served-by":
-        this.servedBy = value;
+      case "x-rqlite-lost":
+        this.lost = value;
         break;
       case "x-rqlite-effect":
         this.effect = value;

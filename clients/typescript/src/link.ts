@@ -9,12 +9,12 @@ import { Spool } from "./spool";
 import { contextFor } from "./tls";
 import type { Settings } from "./url";
 
-export const SILENCE_MS = 500; // of a node, after which another connection checks that it is alive
 export const PROBE_MS = 1000;
 export const CONNECT_MS = 2000;
-export const IDLE_MS = 2000; // of a connection, after which it is greeted again before it gets a request
-// Its response shows that a connection works, and names the node at its other end.
-export const GREETING = "/db/query?level=none&q=VALUES(0)";
+export const IDLE_MS = 2000; // of a connection, after which it is greeted before it gets a request
+// Any response to it shows that a connection works.
+const GREETING = "/db/query?level=none&q=VALUES(0)";
+const WRITE_BYTES_MAX = 1 << 16; // of a large request, so that its progress is visible
 const TCP_KEEPALIVE_MS = 1000;
 const CANCELED = "the statement was canceled or has timed out";
 // The node rolls back when the socket closes, unless a proxy has removed or changed one of the first two.
@@ -27,19 +27,26 @@ export interface Request {
   target: string;
   body?: string; // without one, it is a GET
   key?: string; // only outside of a transaction
-  limitMs?: number; // of a greeting, including the connecting
+  limitMs?: number; // of a greeting
+  connectMs?: number;
   into: Spool;
 }
 
-/** Watches a link that has been silent for SILENCE_MS. Returns a function that stops watching. */
-export type Watch = (link: Link, onSilence: (why: string) => void) => () => void;
+/** Of one address. */
+export interface Watcher {
+  responded: number;
+  readonly silenceMs: number;
+  /** For a request that has made no progress for that time. Returns a function that stops watching. */
+  watch(settings: Settings, link: Link, target: string, fail: (error: Error) => void): () => void;
+}
 
 export class ConnectTimeout extends Error {}
 
 /** A request that waits for its response. */
 interface Exchange {
   parser: ResponseParser;
-  limitMs: number | undefined;
+  request: Request;
+  stopWatching?: () => void;
   resolve: (response: Response) => void;
   reject: (error: Error) => void;
   cleanups: (() => void)[];
@@ -52,17 +59,19 @@ interface Exchange {
 export class Link {
   node = ""; // empty: it is closed
   pinned = false; // a transaction uses it, so it does not follow the leader
-  servedBy = ""; // the node at its other end; empty: unknown
-  used = 0; // when its latest statement began
+  #used = 0; // when its latest statement began
+  #watcher: Watcher | undefined; // of the node
   #socket: net.Socket | undefined;
   #isConnected = false; // so the node may have received the request
+  #hasUnsent = false;
   #headers = ""; // of every request
   #exchange: Exchange | undefined;
   #silenceTimer: NodeJS.Timeout | undefined; // each request restarts it, which is cheaper than a new one
+  #silenceMs = 0; // of that timer
 
   constructor(
     private readonly settings: Settings,
-    private readonly watch?: Watch,
+    private readonly watcherOf?: (settings: Settings, node: string) => Watcher,
   ) {}
 
   /** As in tcp.ts. */
@@ -74,19 +83,13 @@ export class Link {
     return node === this.node && this.#socket?.writable === true;
   }
 
-  /** Makes sure before a statement that the connection works. It returns no promise if that is known. */
-  greet(node: string, connectMs: number, signal?: AbortSignal): Promise<void> | undefined {
-    const [isOpen, previous] = [this.leadsTo(node), this.used];
-    this.used = performance.now();
-    if (isOpen && this.used - previous <= IDLE_MS) return undefined;
-    const request = {
-      target: this.settings.prefix + GREETING,
-      into: new Spool(),
-      limitMs: isOpen ? PROBE_MS : connectMs,
-    };
-    return this.exchange(node, request, signal).then(({ servedBy }) => {
-      if (this.leadsTo(node)) this.servedBy = servedBy;
-    });
+  /** Makes sure before a statement that an idle connection works. It returns no promise if that is known. */
+  greet(node: string, signal?: AbortSignal): Promise<Response> | undefined {
+    const previous = this.#used;
+    this.#used = performance.now();
+    if (this.#used - previous <= IDLE_MS || !this.leadsTo(node)) return undefined;
+    const request = { target: this.settings.prefix + GREETING, into: new Spool(), limitMs: PROBE_MS };
+    return this.exchange(node, request, signal);
   }
 
   /** Sends the request once. Throws Lost if the node may have received it. */
@@ -98,15 +101,16 @@ export class Link {
       else if (!this.#socket?.writable) this.#disconnect();
       this.node = node;
       request.into.close();
-      const { limitMs } = request;
-      const exchange: Exchange = { parser: new ResponseParser(request.into), limitMs, resolve, reject, cleanups: [] };
-      if (this.#socket && limitMs) this.#limit(exchange);
+      const exchange: Exchange = { parser: new ResponseParser(request.into), request, resolve, reject, cleanups: [] };
+      if (request.limitMs) this.#limit(exchange);
       const socket = this.#socket?.ref() ?? this.#connect(exchange);
       this.#exchange = exchange;
-      this.#silenceTimer?.refresh();
+      this.#noteProgress();
       if (signal) exchange.cleanups.push(onAbort(signal, () => this.#fail(new Error(CANCELED))));
       // The socket keeps it until it is connected. A request interceptor may connect only afterward.
-      socket.write(this.#format(request));
+      const text = this.#format(request);
+      if (text.length > WRITE_BYTES_MAX) this.#writeInPieces(socket, Buffer.from(text));
+      else socket.write(text);
     });
   }
 
@@ -119,6 +123,16 @@ export class Link {
     if (body === undefined) return `GET ${rest}\r\n`;
     const headers = `${key ? `Idempotency-Key: ${key}\r\n` : OWN_CONNECTION}Content-Type: application/json\r\n`;
     return `POST ${rest}${headers}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`;
+  }
+
+  #writeInPieces(socket: net.Socket, bytes: Buffer): void {
+    this.#hasUnsent = true;
+    socket.write(bytes.subarray(0, WRITE_BYTES_MAX), (error) => {
+      if (error || socket !== this.#socket) return;
+      this.#noteProgress();
+      if (bytes.length > WRITE_BYTES_MAX) this.#writeInPieces(socket, bytes.subarray(WRITE_BYTES_MAX));
+      else this.#hasUnsent = false;
+    });
   }
 
   #connect(exchange: Exchange): net.Socket {
@@ -147,24 +161,37 @@ export class Link {
     on(secureContext ? "secureConnect" : "connect", () => {
       this.#isConnected = true;
       socket.setNoDelay(true).setKeepAlive(true, TCP_KEEPALIVE_MS);
-      if (this.watch) this.#silenceTimer = setTimeout(() => this.#beginWatching(), SILENCE_MS).unref();
+      this.#noteProgress();
     });
 
     if (net.isIP(host)) this.#limit(exchange);
     else socket.once("lookup", () => socket.destroyed || this.#limit(exchange)); // the resolver has its own timeout
+    this.#watcher = this.watcherOf?.(this.settings, this.node);
     this.#socket = socket;
     return socket;
   }
 
-  #limit({ limitMs, cleanups }: Exchange): void {
+  #limit({ request: { limitMs, connectMs = CONNECT_MS }, cleanups }: Exchange): void {
     const expire = () => (this.#isConnected && !limitMs) || this.#fail(new ConnectTimeout("connecting has timed out"));
-    const timer = setTimeout(expire, limitMs ?? CONNECT_MS);
+    const timer = setTimeout(expire, limitMs ?? connectMs);
     cleanups.push(() => clearTimeout(timer));
   }
 
+  /** The request's silence begins again. */
+  #noteProgress(): void {
+    this.#exchange?.stopWatching?.();
+    const ms = this.#isConnected ? this.#watcher?.silenceMs : undefined;
+    if (!ms) return;
+    if (ms !== this.#silenceMs) clearTimeout(this.#silenceTimer);
+    const kept = ms === this.#silenceMs ? this.#silenceTimer?.refresh() : undefined;
+    this.#silenceTimer = kept ?? setTimeout(() => this.#beginWatching(), ms).unref();
+    this.#silenceMs = ms;
+  }
+
   #beginWatching(): void {
-    if (!this.watch || !this.#exchange || this.#exchange.limitMs) return;
-    this.#exchange.cleanups.push(this.watch(this, (why) => this.#fail(new Error(why))));
+    const exchange = this.#exchange;
+    if (!exchange || exchange.request.limitMs) return;
+    exchange.stopWatching = this.#watcher?.watch(this.settings, this, exchange.request.target, (e) => this.#fail(e));
   }
 
   #receive(bytes: Buffer, length: number): void {
@@ -172,6 +199,7 @@ export class Link {
       if (!this.#exchange)
         this.#disconnect(); // for example after a proxy's 408 on an idle connection
       else if (this.#exchange.parser.feed(bytes, length)) this.#complete();
+      else this.#noteProgress();
     } catch (error) {
       this.#fail(asError(error));
     }
@@ -181,7 +209,8 @@ export class Link {
     const exchange = this.#endExchange();
     if (!exchange) return;
     const { parser } = exchange;
-    const wasRefusedEarly = parser.status !== 200 && this.#socket?.writableNeedDrain; // nobody may read the rest
+    const wasRefusedEarly = parser.status !== 200 && (this.#hasUnsent || this.#socket?.writableNeedDrain);
+    if (parser.status === 200 && this.#watcher) this.#watcher.responded = performance.now();
     if (parser.keepsAlive && !wasRefusedEarly) this.#socket?.unref();
     else this.#disconnect();
     exchange.resolve(parser);
@@ -195,7 +224,8 @@ export class Link {
 
   #fail(error: Error): void {
     const exchange = this.#endExchange();
-    exchange?.reject(this.#isConnected && !exchange.limitMs ? new Lost(error.message) : error);
+    const mayHaveArrived = this.#isConnected && !exchange?.request.limitMs;
+    exchange?.reject(mayHaveArrived && !(error instanceof Lost) ? new Lost(error.message) : error);
     this.#disconnect(); // the node then withdraws a write that still waits
     this.node = "";
     this.pinned = false;
@@ -204,6 +234,7 @@ export class Link {
   #endExchange(): Exchange | undefined {
     const exchange = this.#exchange;
     this.#exchange = undefined;
+    exchange?.stopWatching?.();
     if (exchange) for (const cleanup of exchange.cleanups) cleanup();
     return exchange;
   }
@@ -212,8 +243,7 @@ export class Link {
     const socket = this.#socket;
     clearTimeout(this.#silenceTimer);
     this.#socket = this.#silenceTimer = undefined;
-    this.#isConnected = false;
-    this.servedBy = "";
+    this.#isConnected = this.#hasUnsent = false;
     socket?.destroy();
   }
 }

@@ -1,16 +1,22 @@
-// Which node to use, and whether it is alive. All clients of a thread share this knowledge.
+// Which node to use, and whether a request is alive. All clients of a thread share this knowledge.
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { withTimeout } from "./deadline";
-import { ignore } from "./errors";
-import { GREETING, IDLE_MS, Link, PROBE_MS, SILENCE_MS, type Watch } from "./link";
+import { ignore, Unclaimed } from "./errors";
+import { IDLE_MS, Link, PROBE_MS, type Watcher } from "./link";
 import { resolveNodes } from "./names";
 import { Spool } from "./spool";
 import { unacknowledged } from "./tcp";
 import type { Settings } from "./url";
 
-const ATTEMPTS_MAX = 30; // to reach one node through an address of several
-const ATTEMPT_PAUSE_MS = 250;
-const SHARED_ATTEMPT_PAUSE_MS = 50;
+const SILENCE_MS = 500; // of a request, after which another connection asks about it
+const NUMBERS_MAX = 200; // in one probe, for the sake of a proxy's buffers
+// While a member is silent, a proxy may keep giving it requests. A driver then hurries, as far as probes are fast.
+const HURRY_MS = 10_000;
+const SILENCE_MS_MIN = 100;
+const ATTEMPTS = 4;
+const HURRIED_ATTEMPTS = 10;
+const POLL_MS = 20;
 const SEARCH_PAUSE_MS = 2000;
 const SEARCHES_PER_TERM = 3;
 // A leader that was replaced without noticing it would still serve a weak read.
@@ -20,20 +26,13 @@ const QUICK_LEADER_CHECK = "/db/query?redirect&timeout=100ms&q=SELECT+1";
 const REFUSED = 1000;
 const SILENT = 1001;
 
-interface SharedProbe {
-  begun: number;
-  isAlive: Promise<boolean>;
-  unacknowledged: Promise<string[]>;
-  link?: Link; // to the node. The next probe takes it, because new ones may stop reaching that node
-}
-
-const latestProbes = new Map<string, SharedProbe>();
+const probers = new Map<string, Prober>();
 const choices = new Map<string, Choice>();
 
-function get(link: Link, node: string, target: string): Promise<{ status: number; servedBy?: string }> {
+function get(link: Link, node: string, target: string): Promise<{ status: number; lost?: string }> {
   return withTimeout(PROBE_MS, undefined, (signal) =>
     link.exchange(node, { target, into: new Spool() }, signal).then(
-      ({ status, effect, servedBy }) => ({ status: status === 200 && effect ? 503 : status, servedBy }), // an error
+      ({ status, effect, lost }) => ({ status: status === 200 && effect ? 503 : status, lost }), // an error
       () => ({ status: signal?.aborted ? SILENT : REFUSED }),
     ),
   );
@@ -46,51 +45,108 @@ async function probe(settings: Settings, node: string, target: string): Promise<
   return status;
 }
 
-/**
- * Looks for one node behind an address that may be a load balancer's. The attempts overlap, because some may get a
- * silent node. They stay open, so that the balancer prefers others. The link that it returns is closed after a refusal.
- */
-async function reach(settings: Settings, node: string, wanted: string): Promise<Link | undefined> {
-  const links: Link[] = [];
-  let [deadline, isShared, wake] = [performance.now() + PROBE_MS, false, ignore];
-  let found: Link | undefined;
-  const attempt = async (link: Link) => {
-    links.push(link);
-    const { status, servedBy } = await get(link, node, settings.prefix + GREETING);
-    if (wanted && servedBy && servedBy !== wanted) isShared = true;
-    else if (status !== SILENT) found ??= servedBy === wanted ? link : new Link(settings);
-    wake();
-  };
-  while (!found && performance.now() < deadline) {
-    if (links.length < ATTEMPTS_MAX) {
-      if (isShared) deadline = performance.now() + PROBE_MS;
-      void attempt(new Link(settings));
-    }
-    await new Promise<void>((resolve) => {
-      wake = resolve;
-      setTimeout(resolve, isShared ? SHARED_ATTEMPT_PAUSE_MS : ATTEMPT_PAUSE_MS).unref();
-    });
-  }
-  for (const link of links) if (link !== found) link.close();
-  return found;
+interface Waiter {
+  settings: Settings;
+  link: Link;
+  number: string;
+  fail: (error: Error) => void;
 }
 
-function recentProbe(settings: Settings, { node, servedBy }: Link): SharedProbe {
-  const key = JSON.stringify([node, servedBy, settings.tlsFiles]);
-  const [latest, begun] = [latestProbes.get(key), performance.now()];
-  if (latest && begun - latest.begun < SILENCE_MS) return latest;
-  if (latest && begun - latest.begun > IDLE_MS) latest.link?.close();
-  // A refusal is no failure: a node that is shutting down still finishes its requests.
-  const run = async () => {
-    const link = await (latest?.link?.leadsTo(node) ? latest.link : reach(settings, node, servedBy));
-    if (link?.leadsTo(node) && (await get(link, node, "/readyz?noleader")).status === SILENT) return false;
-    if (latestProbes.get(key) === shared) shared.link = link;
-    else link?.close();
-    return link !== undefined;
-  };
-  const shared: SharedProbe = { begun, isAlive: run(), unacknowledged: unacknowledged() };
-  latestProbes.set(key, shared);
-  return shared;
+/** Asks whichever node an address leads to about the requests that wait for that address. */
+export class Prober implements Watcher {
+  responded = -Infinity; // the time of the latest successful response
+  readonly #waiters = new Set<Waiter>();
+  #hasNewWaiter = false;
+  #isRunning = false;
+  #hurriedUntil = 0;
+  #slowestMs = 0; // of the recent attempts
+  #link: Link | undefined; // it is kept, because new ones may stop reaching a live node
+  #begun = -Infinity;
+  #count = 0;
+
+  private constructor(private readonly node: string) {}
+
+  static of({ tlsFiles }: Settings, node: string): Prober {
+    const key = JSON.stringify([node, tlsFiles]);
+    const prober = probers.get(key) ?? new Prober(node);
+    probers.set(key, prober);
+    return prober;
+  }
+
+  /** Explains a slow handshake. If all connections left the node, their handshakes would overload the next. */
+  get isOnlyBusy(): boolean {
+    return performance.now() - this.responded < PROBE_MS;
+  }
+
+  get silenceMs(): number {
+    const isHurried = this.#hurriedUntil && performance.now() < this.#hurriedUntil;
+    return isHurried ? Math.min(Math.max(2 * this.#slowestMs, SILENCE_MS_MIN), SILENCE_MS) : SILENCE_MS;
+  }
+
+  watch(settings: Settings, link: Link, target: string, fail: (error: Error) => void): () => void {
+    const waiter = { settings, link, number: /request_number=(\d+)/.exec(target)?.[1] ?? "0", fail };
+    this.#waiters.add(waiter);
+    this.#hasNewWaiter = true;
+    if (!this.#isRunning) void this.#run();
+    return () => this.#waiters.delete(waiter);
+  }
+
+  async #run(): Promise<void> {
+    for (this.#isRunning = true; this.#waiters.size > 0; await sleep(POLL_MS, undefined, { ref: false })) {
+      const age = performance.now() - this.#begun;
+      if (age > IDLE_MS) this.#link?.close();
+      if (age >= (this.#hasNewWaiter ? this.silenceMs : SILENCE_MS)) await this.#probe([...this.#waiters]);
+    }
+    this.#isRunning = false;
+  }
+
+  async #probe(waiters: Waiter[]): Promise<void> {
+    [this.#begun, this.#count, this.#hasNewWaiter] = [performance.now(), this.#count + 1, false];
+    const fail = (concerns: (waiter: Waiter) => boolean, error: Error) => {
+      for (const waiter of this.#waiters) if (concerns(waiter)) waiter.fail(error);
+    };
+    void unacknowledged().then((ports) =>
+      fail(({ link }) => ports.includes(link.ports), new Error("the connection does not respond")),
+    );
+    while (waiters[0]) {
+      const { settings } = waiters[0];
+      const numbers = waiters.splice(0, NUMBERS_MAX).map(({ number }) => number);
+      const lost = await this.#ask(settings, `/readyz?noleader&requests=${numbers}`);
+      if (lost === undefined) return fail(() => !this.isOnlyBusy, new Error("the node does not respond"));
+      if (lost) this.#hurriedUntil = performance.now() + HURRY_MS;
+      const listed = new Set(lost.split(","));
+      fail(({ number }) => listed.has(number), new Unclaimed("the request has reached no node that responds"));
+    }
+  }
+
+  /** X-Rqlite-Lost, or undefined without a response. The attempts overlap, because some may get a silent node. */
+  async #ask(settings: Settings, target: string): Promise<string | undefined> {
+    let result: string | undefined;
+    let [hasEnded, wake] = [false, ignore];
+    // A refusal is no failure: a node that is shutting down still finishes its requests.
+    const attempt = async (link = new Link(settings)) => {
+      const begun = performance.now();
+      const { status, lost = "" } = await get(link, this.node, target);
+      if (status !== SILENT) this.#slowestMs = Math.max(performance.now() - begun, this.#slowestMs / 2);
+      if (status === SILENT || hasEnded) return link.close();
+      [result, hasEnded, this.#link] = [lost, true, link];
+      wake();
+    };
+    const isHurried = this.silenceMs < SILENCE_MS;
+    if (isHurried && this.#count % 3 === 0) void attempt(); // or round robin could give each resend to the same node
+    let pauseMs = this.silenceMs / 2;
+    for (let left = isHurried ? HURRIED_ATTEMPTS : ATTEMPTS; left > 0 && !hasEnded; left--) {
+      void attempt(this.#link);
+      this.#link = undefined;
+      await new Promise<void>((resolve) => {
+        wake = resolve;
+        void sleep(pauseMs, undefined, { ref: false }).then(resolve);
+      });
+      pauseMs = Math.min(2 * pauseMs, SILENCE_MS / 2);
+    }
+    hasEnded = true;
+    return result;
+  }
 }
 
 /** The preferred node for one database and list of hosts. */
@@ -102,7 +158,6 @@ export class Choice {
   #searches = 0; // in that term
   #nextSearch = 0;
   #choosing: Promise<string> | undefined;
-  readonly #responses = new Map<string, Map<string, number>>(); // the latest from each address and node behind it
 
   /** The nodes have one for each address of a listed host that has several. */
   private constructor(public nodes: string[]) {}
@@ -123,37 +178,6 @@ export class Choice {
 
   leave(node: string): void {
     if (this.chosen === node) [this.chosen, this.failed] = ["", node];
-  }
-
-  responded(node: string, servedBy: string): void {
-    if (!this.#responses.has(node)) this.#responses.set(node, new Map());
-    this.#responses.get(node)?.set(servedBy, performance.now());
-  }
-
-  /** Explains a slow handshake. If all connections left the node, their handshakes would overload the next. */
-  isOnlyBusy(node: string, servedBy?: string): boolean {
-    const responses = [...(this.#responses.get(node) ?? [])];
-    return responses.some(([from, at]) => from === (servedBy ?? from) && performance.now() - at < PROBE_MS);
-  }
-
-  watch(settings: Settings): Watch {
-    return (link, onSilence) => {
-      let isWaiting = true;
-      let timer: NodeJS.Timeout | undefined;
-      const check = async () => {
-        const { begun, isAlive, unacknowledged: ports } = recentProbe(settings, link);
-        const isDead = (await ports).includes(link.ports);
-        const isSilent = isDead || (!(await isAlive) && !this.isOnlyBusy(link.node, link.servedBy));
-        if (!isWaiting) return;
-        if (isSilent) onSilence(`the ${isDead ? "connection" : "node"} does not respond`);
-        else timer = setTimeout(check, Math.max(1, begun + SILENCE_MS - performance.now()));
-      };
-      void check();
-      return () => {
-        isWaiting = false;
-        clearTimeout(timer);
-      };
-    };
   }
 
   /** Takes the term of a response, and starts a search if the leader may be elsewhere. */

@@ -15,11 +15,13 @@ import {
   OUTCOME_UNKNOWN,
   StaleToken,
   UNAVAILABLE,
+  Unclaimed,
   unknownOutcome,
   WrongEdition,
 } from "./errors";
 import { randomId } from "./ids";
 import { Link } from "./link";
+import { Prober } from "./probes";
 import { Reply } from "./reply";
 import { Spool } from "./spool";
 import { TransactionRecord } from "./transaction";
@@ -71,7 +73,7 @@ export class Session {
     public foreignKeys = "", // "ON" or "OFF" as the latest PRAGMA has set them, or "guarded": on, without their actions
   ) {
     this.#cluster = new Cluster(settings);
-    this.#link = new Link(settings, this.#cluster.choice.watch(settings));
+    this.#link = new Link(settings, Prober.of);
   }
 
   get inTransaction(): boolean {
@@ -157,6 +159,10 @@ export class Session {
     const body = statements.length > 0 ? `[${statements.map(({ json }) => json)}]` : "";
     const failure = await this.#cluster.send(deadline, this.#link, { target, body, key, into }).catch(asError);
     if (failure instanceof StaleToken) this.#cluster.leave(deadline.node, this.#link);
+    if (failure instanceof Unclaimed && this.#tx && !onlyEnds) {
+      // The leader runs each step of a transaction only once.
+      return deadline.wait(failure.message).then(() => this.#request(deadline, statements, options), asError);
+    }
     if (failure) return failure;
     const reply = Reply.parse(into, this.#requestNumber);
     if (!(reply instanceof Reply)) {
@@ -165,8 +171,6 @@ export class Session {
     }
     this.#cluster.choice.observe(this.settings, deadline.node, reply.term);
     this.#link.pinned = this.#tx !== undefined;
-    // A node without a copy responds to a greeting in the name of the leader.
-    if (reply.term !== this.#term && this.#term !== 0) this.#link.used = -Infinity;
     this.#term = reply.term;
     if (reply.code === OUTCOME_UNKNOWN || reply.cause === "unavailable") this.#cluster.leave(deadline.node, this.#link);
     return reply.code === OUTCOME_UNKNOWN ? new Lost(reply.message) : reply;
@@ -390,7 +394,7 @@ export class Session {
   }
 
   #spendKey(deadline: Deadline, key: string): Promise<void> {
-    const target = `${this.settings.prefix}/db/execute?timeout=1s`;
+    const target = `${this.settings.prefix}/db/execute?timeout=1s&repeat&request_number=${++this.#requestNumber}`;
     return this.#cluster.send(deadline, this.#link, { target, body: '["SELECT 1"]', key, into: new Spool() });
   }
 

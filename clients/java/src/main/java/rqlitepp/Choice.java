@@ -12,15 +12,12 @@ import java.util.concurrent.atomic.AtomicReference;
 /** The preferred node for one database and list of hosts. All connections of the process share it. */
 final class Choice {
     private static final long SEARCH_PAUSE_NANOS = Duration.ofSeconds(2).toNanos();
-    private static final long RECENT_NANOS = Duration.ofSeconds(1).toNanos();
     private static final int SEARCHES_PER_TERM = 3;
     private static final Map<List<Object>, Choice> ALL = new ConcurrentHashMap<>();
 
     /** The result of the connection that is choosing a node now; null: none is. */
     final AtomicReference<CompletableFuture<String>> choosing = new AtomicReference<>();
 
-    /** The time of the latest successful response from each address and node behind it. */
-    private final Map<String, Map<String, Long>> responses = new ConcurrentHashMap<>();
     private final List<String> listed;
     /** The nodes of each listed host that was resolved. */
     private final Map<String, List<String>> resolved = new ConcurrentHashMap<>();
@@ -64,21 +61,6 @@ final class Choice {
         synchronized (this) {
             nodes = listed.stream().flatMap(one -> resolved.getOrDefault(one, List.of(one)).stream()).toList();
         }
-    }
-
-    void responded(Link link) {
-        responses.computeIfAbsent(link.address, unused -> new ConcurrentHashMap<>())
-                .put(link.servedBy, System.nanoTime());
-    }
-
-    /**
-     * Explains a slow handshake or probe. If all connections left the node, they would overload the next.
-     * A null servedBy means any node behind the address.
-     */
-    boolean isOnlyBusy(String address, String servedBy) {
-        return responses.getOrDefault(address, Map.of()).entrySet().stream().anyMatch(latest ->
-                (servedBy == null || servedBy.equals(latest.getKey()))
-                        && System.nanoTime() - latest.getValue() < RECENT_NANOS);
     }
 
     /** Null: a new connection has to search. */

@@ -26,10 +26,8 @@ import javax.net.ssl.SSLHandshakeException;
 
 /** Sends a request to some node of the list, until one has taken it. It belongs to one session. */
 final class Cluster {
-    /** Of a node, after which another connection checks that it is alive. */
-    static final long SILENCE_MILLIS = 500;
     static final long PROBE_MILLIS = 1000;
-    /** Of a link, after which it is greeted again before it gets a request. */
+    /** Of a link, after which it is greeted before it gets a request. */
     static final long IDLE_MILLIS = 2000;
 
     private static final long CONNECT_MILLIS = 2000;
@@ -41,6 +39,8 @@ final class Cluster {
     /** The node rolls back when the socket closes, unless a proxy has removed or changed one of the first two. */
     private static final String OWN_CONNECTION =
             "Keep-Alive: rqlite-session\r\nConnection: keep-alive, rqlite\r\nX-Rqlite-Hop: 1\r\n";
+    /** Any response to it shows that a link works. */
+    private static final String GREETING = "/db/query?level=none&q=VALUES(0)";
     private static final String LEADER_PROBE = "/db/query?redirect&timeout=100ms&q=SELECT+1";
     /** A leader that was replaced without noticing it would still serve a weak read. */
     private static final String LEADER_CHECK = "/db/query?redirect&level=linearizable&q=SELECT+1";
@@ -58,7 +58,7 @@ final class Cluster {
 
     Cluster(Settings settings) throws SQLException {
         this.settings = settings;
-        links = Links.of(settings);
+        links = Links.of(settings.tls);
         choice = Choice.of(settings);
         node = choice.node();
         for (String address : settings.nodes) {
@@ -87,19 +87,27 @@ final class Cluster {
             boolean stays;
             try {
                 Link own = take(chosen, deadline, isQuick ? QUICK_CONNECT_MILLIS : CONNECT_MILLIS);
-                Link.Watch watch = new NodeWatch(deadline, own);
                 mayHaveArrived = true;
-                Response response = exchange(own, head("POST", chosen, target, headers), content, watch);
+                Response response;
+                try (Prober.Waiter watch = own.prober.new Waiter(this, deadline, own, target)) {
+                    response = exchange(own, head("POST", chosen, target, headers), content, watch);
+                }
                 link = response.keepsAlive ? own : null;
                 if (response.status == 200) {
-                    choice.responded(own);
+                    own.prober.noteResponse();
                     return response.body;
                 }
                 failures.put(chosen, whyNotTaken(deadline, response));
                 stays = response.status == 503 && response.asksToWait; // it works, but has no room for the request
+            } catch (Prober.Unclaimed e) {
+                deadline.failures++;
+                deadline.resetPause(); // the other nodes need none
+                links.closeIdle(chosen);
+                leave();
+                throw Failure.unclaimed(chosen + ": " + e.getMessage());
             } catch (IOException e) {
                 stays = deadline.isInterrupted()
-                        || e instanceof SocketTimeoutException && !isQuick && choice.isOnlyBusy(chosen, null);
+                        || e instanceof SocketTimeoutException && !isQuick && Prober.of(settings, chosen).isOnlyBusy();
                 if (!stays) {
                     deadline.failures++;
                     links.closeIdle(chosen);
@@ -134,22 +142,23 @@ final class Cluster {
         }
         own = own == null ? links.take(address) : own;
         long now = System.nanoTime();
-        if (own == null || own.needsGreeting
-                || now - own.used > TimeUnit.MILLISECONDS.toNanos(IDLE_MILLIS)) {
-            Link.Watch limit = within(own == null ? connectMillis : PROBE_MILLIS);
-            Link.Watch watch = silentMillis -> {
-                checkInterrupted(deadline);
-                limit.check(silentMillis);
-            };
-            own = own == null ? links.connect(address, watch) : own;
-            if (!greet(own, watch).keepsAlive || !own.isIdle()) {
-                own.close();
-                own = links.connect(address, watch);
-            }
+        if (own != null && now - own.used > TimeUnit.MILLISECONDS.toNanos(IDLE_MILLIS)
+                && !(get(own, settings.prefix + GREETING, within(PROBE_MILLIS, deadline)).keepsAlive && own.isIdle())) {
+            own.close();
+            own = null;
         }
+        own = own == null ? links.connect(address, within(connectMillis, deadline)) : own;
+        own.prober = own.prober == null ? Prober.of(settings, address) : own.prober;
         own.used = now;
-        own.needsGreeting = false;
         return own;
+    }
+
+    private static Link.Watch within(long millis, Deadline deadline) {
+        Link.Watch limit = within(millis);
+        return silentMillis -> {
+            checkInterrupted(deadline);
+            limit.check(silentMillis);
+        };
     }
 
     /** It ends only a wait, because a new JVM can itself take longer for its first handshake. */
@@ -162,31 +171,16 @@ final class Cluster {
         };
     }
 
-    private static void checkInterrupted(Deadline deadline) throws InterruptedIOException {
+    static void checkInterrupted(Deadline deadline) throws InterruptedIOException {
         if (deadline.isInterrupted()) {
             throw new InterruptedIOException("no response yet");
         }
-    }
-
-    /** The response shows that the link works, and names the node at its other end. */
-    Response greet(Link own, Link.Watch watch) throws IOException {
-        Response response = get(own, settings.prefix + "/db/query?level=none&q=VALUES(0)", watch);
-        own.servedBy = response.servedBy;
-        return response;
     }
 
     /** As {@link #exchange}, but it discards the body. Any thread may call it. */
     Response get(Link own, String target, Link.Watch watch) throws IOException {
         try (Response response = exchange(own, head("GET", own.address, target, ""), new byte[0], watch)) {
             return response;
-        }
-    }
-
-    /** A node without a copy responds to a greeting in the name of the leader, so a new term needs another. */
-    void noteTerm(long term) {
-        if (link != null) {
-            link.needsGreeting = term != link.term && link.term != 0;
-            link.term = term;
         }
     }
 
@@ -246,37 +240,6 @@ final class Cluster {
         }
         return certificateError.getClass() == CertificateException.class
                 ? "use a host name that the node's certificate lists" : "the option ca names a certificate authority";
-    }
-
-    /** Lets one request wait for as long as its link and its node are alive. */
-    private final class NodeWatch implements Link.Watch {
-        private final Deadline deadline;
-        private final Link own;
-        private Probe probe;
-
-        NodeWatch(Deadline deadline, Link own) {
-            this.deadline = deadline;
-            this.own = own;
-        }
-
-        @Override
-        public void check(long silentMillis) throws InterruptedIOException {
-            checkInterrupted(deadline);
-            if (silentMillis < SILENCE_MILLIS) {
-                probe = null;
-                return;
-            }
-            if (probe != null && probe.unacknowledged.contains(own.ports())) {
-                throw new InterruptedIOException("the connection does not respond");
-            }
-            Boolean isAlive = probe == null ? null : probe.isAlive;
-            if (isAlive != null && !isAlive && !choice.isOnlyBusy(own.address, own.servedBy)) {
-                throw new InterruptedIOException("the node does not respond");
-            }
-            if (probe == null || isAlive != null && probe.ageMillis() >= SILENCE_MILLIS) {
-                probe = Probe.recent(Cluster.this, own);
-            }
-        }
     }
 
     /** Throws unless the request can be sent again. */

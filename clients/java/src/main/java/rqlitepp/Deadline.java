@@ -52,6 +52,10 @@ final class Deadline {
         return !limit.isZero() && System.nanoTime() - begun >= limit.toNanos();
     }
 
+    void resetPause() {
+        pauseMillis = 0;
+    }
+
     /** Pauses before the next attempt, or throws why there is none. */
     void waitAfter(String failure) throws Failure {
         firstFailure = firstFailure == null ? System.nanoTime() : firstFailure;

@@ -20,6 +20,7 @@ final class Failure extends Exception {
     static final String INTERRUPTED = "SQLITE_INTERRUPT";
     /** The token is too old for the server to rule out a duplicate. */
     static final String STALE = "STALE";
+    static final String UNCLAIMED = "UNCLAIMED";
     static final String RETRYABLE_STATE = "40001";
 
     private static final long serialVersionUID = 1;
@@ -68,6 +69,11 @@ final class Failure extends Exception {
 
     static Failure wrongEdition(String message) {
         return new Failure(Kind.REPORTED, UNAVAILABLE, "edition", message);
+    }
+
+    /** It is LOST, and a node has reported that only a silent member can have the request. */
+    static Failure unclaimed(String why) {
+        return new Failure(Kind.LOST, UNCLAIMED, "", why);
     }
 
     boolean isWrongEdition() {

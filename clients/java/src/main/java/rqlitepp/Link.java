@@ -26,13 +26,10 @@ class Link implements AutoCloseable {
     private static final int WRITE_BYTES_MAX = 128 << 10;
 
     final String address;
-    /** The node at its other end; empty: unknown. */
-    String servedBy = "";
+    /** Of its address; null before its first statement. */
+    Prober prober;
     /** When its latest statement began. */
-    long used;
-    /** Of its latest response; 0: none. */
-    long term;
-    boolean needsGreeting = true;
+    long used = System.nanoTime();
     /** When it was last returned to {@link Links}. */
     long idleSince;
     /** What has arrived on the socket and was not consumed, between the position and the limit. */

@@ -7,7 +7,6 @@ import java.net.UnknownHostException;
 import java.nio.channels.UnsupportedAddressTypeException;
 import java.sql.SQLException;
 import java.util.ArrayDeque;
-import java.util.Arrays;
 import java.util.Deque;
 import java.util.HashMap;
 import java.util.List;
@@ -19,8 +18,8 @@ import java.util.concurrent.TimeUnit;
 import javax.net.ssl.SSLContext;
 
 /**
- * Opens links, and keeps the idle ones. All connections with the same TLS files, database and user share an instance,
- * so a new JDBC connection needs no handshake. It is thread-safe, and ignores the JVM's proxy settings.
+ * Opens links, and keeps the idle ones. All connections with the same TLS files share an instance, so a new JDBC
+ * connection needs no handshake. It is thread-safe, and ignores the JVM's proxy settings.
  */
 final class Links {
     /** For probes and name lookups. A thread ends after a minute without work. */
@@ -32,7 +31,7 @@ final class Links {
 
     /** A link is closed after up to twice this idle time. */
     private static final long IDLE_SECONDS = 30;
-    private static final Map<List<Object>, Links> ALL = new HashMap<>();
+    private static final Map<TlsFiles, Links> ALL = new HashMap<>();
 
     /** Null: plain HTTP. */
     private final TlsFiles files;
@@ -51,13 +50,11 @@ final class Links {
         }
     }
 
-    static synchronized Links of(Settings settings) throws SQLException {
-        // The node that a link leads to can depend on the database, and a user has a default one.
-        List<Object> key = Arrays.asList(settings.tls, settings.prefix, settings.user);
-        if (!ALL.containsKey(key)) {
-            ALL.put(key, new Links(settings.tls));
+    static synchronized Links of(TlsFiles files) throws SQLException {
+        if (!ALL.containsKey(files)) {
+            ALL.put(files, new Links(files));
         }
-        return ALL.get(key);
+        return ALL.get(files);
     }
 
     /** It follows the files, unless they cannot be loaded. */

@@ -17,7 +17,7 @@ final class Response implements AutoCloseable {
     private static final int PREFIX_BYTES = 8192;
     /** Those that the driver uses. It creates no string for any other. */
     private static final String[] HEADERS = {"content-length", "transfer-encoding", "connection", "x-rqlite-cause",
-        "x-rqlite-effect", "x-rqlite-overloaded", "retry-after", "x-rqlite-served-by"};
+        "x-rqlite-effect", "x-rqlite-overloaded", "retry-after", "x-rqlite-lost"};
 
     final Spool body = new Spool();
     int status;
@@ -25,8 +25,8 @@ final class Response implements AutoCloseable {
     boolean keepsAlive;
     /** Of X-Rqlite-Cause; may be empty. */
     String cause = "";
-    /** Of X-Rqlite-Served-By; may be empty. */
-    String servedBy = "";
+    /** Of X-Rqlite-Lost; may be empty. */
+    String lost = "";
     /** Whether it has X-Rqlite-Effect, as every error of a node does. */
     boolean reportsEffect;
     boolean hadNoEffect;
@@ -123,7 +123,7 @@ final class Response implements AutoCloseable {
             }
             case "connection" -> keepsAlive &= !value.toLowerCase(Locale.ROOT).contains("close");
             case "x-rqlite-cause" -> cause = value;
-            case "x-rqlite-served-by" -> servedBy = value;
+            case "x-rqlite-lost" -> lost = value;
             case "x-rqlite-effect" -> {
                 reportsEffect = true;
                 hadNoEffect |= value.equals("none");

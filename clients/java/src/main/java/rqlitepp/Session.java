@@ -128,6 +128,20 @@ final class Session {
         return settings.replay ? "&replayable" : "";
     }
 
+    /** For a statement of a transaction. The leader runs each of its steps only once, so it can be sent again. */
+    private Reply requestStep(Deadline deadline, String body, String query) throws Failure {
+        while (true) {
+            try {
+                return request(deadline, body, token, query, null);
+            } catch (Failure e) {
+                if (!e.name.equals(Failure.UNCLAIMED)) {
+                    throw e;
+                }
+                deadline.waitAfter(e.getMessage());
+            }
+        }
+    }
+
     private Reply request(Deadline deadline, String body, String session, String query, String key) throws Failure {
         String target = settings.prefix + "/db/session?exact&raft_index&timeout=24h&level=" + settings.level
                 + settings.lease + query + "&request_number=" + ++requestNumber
@@ -135,7 +149,6 @@ final class Session {
         Reply reply = null;
         try (Spool response = cluster.send(deadline, target, body, key)) {
             reply = Reply.parse(response, requestNumber, transaction != null && transaction.canRecord(response.size()));
-            cluster.noteTerm(reply.term());
         } catch (UncheckedIOException | OutOfMemoryError e) {
             deadline.responseWasDropped = true;
             throw Failure.outOfSpace(e);
@@ -222,7 +235,8 @@ final class Session {
                 throw e;
             }
             // Any other request with its key excludes it.
-            unsettled = later -> cluster.send(later, settings.prefix + "/db/execute?timeout=1s", "[\"SELECT 1\"]", key);
+            String target = settings.prefix + "/db/execute?timeout=1s&repeat&request_number=";
+            unsettled = later -> cluster.send(later, target + ++requestNumber, "[\"SELECT 1\"]", key);
             throw unknownOutcome("the statement", e);
         }
         boolean notStored = reply.last().code.equals("RESPONSE_TOO_LARGE") && reply.last().hadNoEffect;
@@ -261,7 +275,7 @@ final class Session {
             String why;
             try {
                 String query = edition + replayable() + (transaction.isOnLeader() ? "" : transaction.identity);
-                Reply reply = request(deadline, body, token, query, null);
+                Reply reply = requestStep(deadline, body, query);
                 why = reply.last().error;
                 if (reply.last().code.equals(Failure.ABORTED)) {
                     cause = reply.causeOr("other");
@@ -455,7 +469,7 @@ final class Session {
                 query += edition + replayable() + REPEAT + (context.isEmpty() ? "" : "&replay_context=" + context);
                 Reply reply;
                 try {
-                    reply = request(deadline, step.body(), token, query, null);
+                    reply = requestStep(deadline, step.body(), query);
                 } catch (Failure e) {
                     if (e.kind != Kind.LOST) {
                         throw e.kind == Kind.GAVE_UP || e.isWrongEdition() ? e : Failure.aborted(cause,
