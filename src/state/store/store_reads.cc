@@ -164,7 +164,11 @@ void Store::not_opened(SqlJob& job, const Error& error) {
 
 // Short reads run where they are; what takes longer, or has to wait for somebody, goes to the pool.
 void Store::read_now(const std::shared_ptr<SqlJob>& job, Term term) {
-  if (!read_inline(*job, term)) read_in_pool(job, {.term = term});
+  const bool is_retry = job->needs_disk_;
+  if (read_inline(*job, term)) return;
+  // The kernel has begun to fetch the missing page. A fast disk has it by the time that the other requests are served.
+  if (job->needs_disk_ && !is_retry && job->on_net_thread([this, job, term] { read_now(job, term); })) return;
+  read_in_pool(job, {.term = term});
 }
 
 // False: the job has not ended.
