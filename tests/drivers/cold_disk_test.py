@@ -123,17 +123,17 @@ def test_a_transaction_keeps_its_snapshot() -> None:
 
 def test_row_locks_are_not_exchanged_for_the_exclusive_lock() -> None:
     statements = (
-        "SELECT v FROM old WHERE id = 1 FOR UPDATE",
-        "INSERT INTO child VALUES(2) RETURNING 0",
-        "DELETE FROM wide WHERE id = 3 RETURNING v",  # only the recorder of its changes reads the cold page
+        ("SELECT v FROM old WHERE id = 1 FOR UPDATE", [(0,)]),
+        ("INSERT INTO child VALUES(2)", []),
+        ("DELETE FROM wide WHERE id = 3", []),  # only the recorder of its changes reads the cold page
     )
     with ColdDatabase() as db, db.case(SCHEMA):
         db.play("b: UPDATE hot SET v = 1 WHERE id = 2")
-        for sql in statements:
+        for sql, rows in statements:
             db.play("a: UPDATE hot SET v = v + 1 WHERE id = 1")
-            assert run_stalled(db, "a", sql) == [(0,)]
+            assert run_stalled(db, "a", sql) == rows
             db.play("a: COMMIT")
-        db.play("b: COMMIT | x: SELECT v FROM hot -> 3 1")
+        db.play("b: COMMIT | x: SELECT v FROM hot -> 3 1 | x: SELECT count(*) FROM wide, child -> 39")
 
 
 if __name__ == "__main__":
