@@ -47,8 +47,8 @@ def find_programs(root: str) -> str:
 class Postgres:
     """Call stop() even if start() fails. The servers run as `nobody` if the caller is root."""
 
-    def __init__(self, folder: str, tls: bool = False, alone: bool = False) -> None:
-        self.folder, self.tls = folder, tls
+    def __init__(self, folder: str, tls: bool = False, alone: bool = False, settings: str = "") -> None:
+        self.folder, self.tls, self.settings = folder, tls, settings
         self.standbys = () if alone else STANDBYS
         self.certificate = ""  # with TLS, after start()
         self.programs = find_programs("/")
@@ -72,7 +72,7 @@ class Postgres:
             file.write(password)
         self.run("initdb", "--no-sync", "--no-locale", "-U", "postgres", "-A", "md5", "--pwfile=password", "primary")
         with open(os.path.join(self.folder, "primary/postgresql.conf"), "a") as file:
-            file.write(SETTINGS + (self._tls_settings() if self.tls else ""))
+            file.write(SETTINGS + self.settings + (self._tls_settings() if self.tls else ""))
             if self.standbys:
                 file.write(f"synchronous_standby_names = 'ANY 1 ({', '.join(self.standbys)})'\n")
         self._start_server("primary", self.port)

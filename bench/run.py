@@ -26,13 +26,14 @@ from paths import PATHS
 from pauses import PAUSES
 from postgres_rows import POSTGRES
 from rows import ROWS, Row
+from scale import SCALE
 from servers import BIN, TOP
 from stand import Stand, sqlite_rates, sync_ms
 from statements import STATEMENTS
 from tpcc import TPCC
 
 DEFAULT = ROWS + PATHS + POSTGRES + DRIVERS
-ALL = DEFAULT + STATEMENTS + TPCC + JDBC_LOAD + PAUSES + DATABASES + HISTORY + LARGE
+ALL = DEFAULT + STATEMENTS + TPCC + JDBC_LOAD + PAUSES + SCALE + DATABASES + HISTORY + LARGE
 FLOORS = os.path.join(TOP, "tests/perf/floors.txt")
 
 
@@ -103,7 +104,7 @@ def parser() -> argparse.ArgumentParser:
         nargs="*",
         metavar="ROW",
         help="name, pattern ('insert*') or group; "
-        "none: all but statements, tpcc, pauses, databases, history, large, huge",
+        "none: all but statements, tpcc, pauses, scale, databases, history, large, huge",
     )
     made.add_argument("--quick", action="store_true", help="one run, a second a row")
     made.add_argument("--runs", type=int, metavar="N", help="how many; shown are medians and half of the range (5)")

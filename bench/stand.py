@@ -34,7 +34,7 @@ class Stand:
         self.bare: dict[tuple[Node, int], tuple[float, float]] = {}
         self.number = 0
         self._applications: dict[bool, ApplicationCluster] = {}  # by whether it enforces foreign keys
-        self._postgres: dict[tuple[bool, bool], Postgres] = {}  # by the arguments of postgres()
+        self._postgres: dict[tuple[bool, bool, str], Postgres] = {}  # by the arguments of postgres()
         self.clients = ExitStack()  # programs that run for more than one row; they end before the servers
 
     def new_folder(self) -> str:
@@ -61,13 +61,13 @@ class Stand:
             self._applications[foreign_keys].leader.sql(f"PRAGMA foreign_keys={foreign_keys:d}")
         return self._applications[foreign_keys]
 
-    def postgres(self, tls: bool = False, alone: bool = False) -> Postgres:
-        if (tls, alone) not in self._postgres:
+    def postgres(self, tls: bool = False, alone: bool = False, settings: str = "") -> Postgres:
+        if (key := (tls, alone, settings)) not in self._postgres:
             for folder in (os.path.dirname(self.folder), self.folder):
                 os.chmod(folder, 0o711)  # PostgreSQL may run as another user
-            self._postgres[tls, alone] = Postgres(self.new_folder(), tls, alone)
-            self._postgres[tls, alone].start()
-        return self._postgres[tls, alone]
+            self._postgres[key] = Postgres(self.new_folder(), *key)
+            self._postgres[key].start()
+        return self._postgres[key]
 
     def bare_rate(self, node: Node, connections: int) -> float:
         """Of a handler that does nothing, on that node, at most ten seconds ago."""

@@ -9,8 +9,8 @@ from servers import CLIENTS, TOP
 SOURCE = Path(__file__).parent / "statements/python"
 
 
-def command() -> list[str]:
-    """Installs psycopg with its C extension, unless that version is there."""
+def module_path() -> list[str]:
+    """The folders of both drivers. Installs psycopg with its C extension, unless that version is there."""
     folder, requirements = Path(TOP, "build/bench/python"), SOURCE / "requirements.txt"
     installed = folder / requirements.name
     if not installed.exists() or installed.read_text() != requirements.read_text():
@@ -18,5 +18,9 @@ def command() -> list[str]:
         install = [sys.executable, "-m", "pip", "install", *options, "--target", str(folder), "-r", str(requirements)]
         subprocess.run(install, check=True)
         installed.write_text(requirements.read_text())
-    environment = ["env", f"PYTHONPATH={CLIENTS}/python:{folder}", "PSYCOPG_IMPL=binary"]
+    return [f"{CLIENTS}/python", str(folder)]
+
+
+def command() -> list[str]:
+    environment = ["env", f"PYTHONPATH={':'.join(module_path())}", "PSYCOPG_IMPL=binary"]
     return [*environment, sys.executable, "-B", str(SOURCE / "main.py")]
