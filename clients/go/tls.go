@@ -5,7 +5,9 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log"
 	"os"
+	"strings"
 	"sync"
 )
 
@@ -15,6 +17,7 @@ type tlsFiles struct{ ca, cert, key string }
 type loadedTLS struct {
 	contents tlsFiles
 	config   *tls.Config
+	failure  string // of the latest attempt to load them again
 }
 
 var loadedFiles sync.Map // a loadedTLS for each tlsFiles
@@ -24,14 +27,23 @@ func (f tlsFiles) config() (*tls.Config, error) {
 	entry, wasLoaded := loadedFiles.Load(f)
 	latest, _ := entry.(loadedTLS)
 	contents, err := f.read()
+	// crypto/x509 would ignore the incomplete certificate, and keep those before it.
+	if pem := contents.ca + contents.cert; err == nil && wasLoaded && contents != latest.contents &&
+		strings.Count(pem, "-----BEGIN") != strings.Count(pem, "-----END") {
+		err = fmt.Errorf("cannot load %s: a certificate is incomplete", strings.TrimSpace(f.ca+" "+f.cert))
+	}
 	if err == nil && (!wasLoaded || contents != latest.contents) {
 		var config *tls.Config
 		if config, err = f.parse(contents); err == nil {
-			loadedFiles.Store(f, loadedTLS{contents, config})
+			loadedFiles.Store(f, loadedTLS{contents: contents, config: config})
 			return config, nil
 		}
 	}
 	if wasLoaded {
+		if err != nil && err.Error() != latest.failure {
+			log.Printf("rqlitepp: %v; the earlier contents stay in use", err)
+			loadedFiles.Store(f, loadedTLS{latest.contents, latest.config, err.Error()})
+		}
 		return latest.config, nil
 	}
 	return nil, err

@@ -142,6 +142,7 @@ def replace_the_authority(network, started, proxy):
             network.cut_connections("tcp flags & rst == 0 reject with tcp reset")
 
     (trusted, identity), own = network.new_authority(), network.folder / "client.pem"
+    former = own.read_text()
     for file in (network.ca, own):
         replace(file, file.read_text() + trusted)
     started.during(reconnect)
@@ -150,7 +151,7 @@ def replace_the_authority(network, started, proxy):
     network.start_proxy(proxy)
     for file in (network.ca, own):
         replace(file, trusted)
-    for damage in (lambda: None, lambda: replace(own, trusted[:200]), own.unlink):
+    for damage in (lambda: None, lambda: replace(own, former + trusted[:200]), own.unlink):
         damage()
         started.during(reconnect)
 

@@ -1,11 +1,13 @@
 """The TLS settings for a new connection. They follow the files of the URL."""
 
+import logging
 import ssl
 from pathlib import Path
 
 from ._errors import InterfaceError
 
 _loaded: dict[tuple[str | None, ...], tuple[object, ssl.SSLContext]] = {}
+_failures: dict[tuple[str | None, ...], str] = {}  # of the latest attempt to load them again
 
 
 def context_for(ca: str | None, cert: str | None, key: str | None) -> ssl.SSLContext:
@@ -19,9 +21,14 @@ def context_for(ca: str | None, cert: str | None, key: str | None) -> ssl.SSLCon
             if cert:
                 context.load_cert_chain(cert, key)
             _loaded[files] = version, context
+        _failures.pop(files, None)
     except OSError as error:
         if error.errno is None:  # from a signal handler
             raise
+        failure = f"cannot load {', '.join(filter(None, files))}: {error}"
         if files not in _loaded:
-            raise InterfaceError(f"cannot load {', '.join(filter(None, files))}: {error}") from error
+            raise InterfaceError(failure) from error
+        if _failures.get(files) != failure:
+            _failures[files] = failure
+            logging.getLogger("rqlitepp").warning("%s; the earlier contents stay in use", failure)
     return _loaded[files][1]

@@ -6,7 +6,7 @@ import { asError, RqliteError } from "./errors";
 
 export type TlsFiles = [ca?: string, cert?: string, key?: string];
 
-const loaded = new Map<string, { contents: string; context: SecureContext }>();
+const loaded = new Map<string, { contents: string; context: SecureContext; failure?: string }>();
 
 /** Files that cannot be loaded are an error only if this thread has never loaded them. */
 export function contextFor(files: TlsFiles): SecureContext {
@@ -21,9 +21,14 @@ export function contextFor(files: TlsFiles): SecureContext {
     };
     const contents = Object.values(pem).join();
     if (latest?.contents !== contents) latest = { contents, context: createSecureContext(pem) };
-    loaded.set(id, latest);
+    loaded.set(id, { contents, context: latest.context });
   } catch (error) {
-    if (!latest) throw error instanceof RqliteError ? error : cannotLoad(`${cert} with ${key || cert}`, error);
+    const failure = error instanceof RqliteError ? error : cannotLoad(`${cert} with ${key || cert}`, error);
+    if (!latest) throw failure;
+    if (latest.failure !== failure.message) {
+      latest.failure = failure.message;
+      process.emitWarning(`rqlitepp: ${failure.message}; the earlier contents stay in use`);
+    }
   }
   return latest.context;
 }
