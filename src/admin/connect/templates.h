@@ -10,7 +10,7 @@
 namespace rq::connect {
 
 inline constexpr auto kTemplates = std::to_array<std::string_view>({
-    R"(# settings.py. Install the driver: pip install CHECKOUT/clients/python
+    R"(# settings.py. Install the driver: docs/develop/python.md#install
 DATABASES = {
     "default": {
         "ENGINE": "rqlitepp.django",
@@ -23,13 +23,13 @@ DATABASES = {
     }
 }
 )",
-    R"(# database.py. Install the driver: pip install CHECKOUT/clients/python
+    R"(# database.py. Install the driver: docs/develop/python.md#install
 from sqlalchemy import create_engine
 
 DATABASE_URL = "<ENGINE_URL>"
 engine = create_engine(DATABASE_URL, pool_size=20, max_overflow=0, pool_timeout=60)
 )",
-    R"(# database.py. Install the driver: pip install CHECKOUT/clients/python
+    R"(# database.py. Install the driver: docs/develop/python.md#install
 import rqlitepp
 
 db = rqlitepp.connect("<URL>")  # keep one for each thread
@@ -90,8 +90,7 @@ import { createClient } from "rqlitepp";
 
 export const client = createClient({ url: "<URL>" });
 )",
-    R"(// database.go. Build with CGO_ENABLED=0. Install the driver: go mod edit -replace rqlitepp=CHECKOUT/clients/go
-// and then: go mod edit -replace rqlitepp/rqlitegorm=CHECKOUT/clients/go/rqlitegorm && go mod tidy
+    R"(// database.go. Build with CGO_ENABLED=0. Install the driver: docs/develop/go.md#gorm
 package main
 
 import (
@@ -111,7 +110,7 @@ func openDatabase() (*gorm.DB, error) {
 	return gorm.Open(rqlitegorm.New(pool), &gorm.Config{})
 }
 )",
-    R"(// database.go. Install the driver: go mod edit -replace rqlitepp=CHECKOUT/clients/go && go mod tidy
+    R"(// database.go. Install the driver: docs/develop/go.md#install
 package main
 
 import (

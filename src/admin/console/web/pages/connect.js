@@ -45,7 +45,7 @@ export async function show(view) {
   const field = (/** @type {string} */ text, /** @type {Node} */ input) =>
     el("label", { class: "field" }, el("span", { text }), input);
   const copy = el("button", { type: "button", text: "Copy", onclick: () => copyText(code.textContent) });
-  const about = `The database ${session.database} is in edition ${edition}. CHECKOUT is your copy of the rqlite++ repository.`;
+  const about = `The database ${session.database} is in edition ${edition}.`;
   const fields = el("div", { class: "fields" }, field("Stack", stack), session.auth && field("User", user), copy);
   view.root.append(el("section", { class: "panel stack" }, el("p", { text: about }), fields, problem, code));
 }
