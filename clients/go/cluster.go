@@ -341,8 +341,8 @@ func (c *cluster) post(ctx context.Context, limit time.Duration, over *link, nod
 			return response{}, err
 		}
 		since, over.prober = time.Now(), c.proberOf(node)
+		over.used = since
 	}
-	over.used = since
 	prober, socket, request := over.prober, over.socket, c.appendRequest(over.buffer[:0], node, target, body, key)
 	moved, waiter := socket.moved, ""
 	response, err := over.exchange(ctx, request, func() error {
@@ -368,7 +368,8 @@ func (c *cluster) post(ctx context.Context, limit time.Duration, over *link, nod
 	} else if err != nil {
 		err = lostError(err.Error())
 	} else if response.status == http.StatusOK {
-		prober.responded.Store(int64(time.Since(started)))
+		over.used = time.Now()
+		prober.responded.Store(int64(over.used.Sub(started)))
 	}
 	return response, err
 }

@@ -21,7 +21,7 @@ type link struct {
 	buffer []byte // for a request, and then for copying the body of its response
 	pinned bool   // a transaction uses it, so only its own failure moves it to another node
 
-	used        time.Time // when its latest statement began
+	used        time.Time // when it was opened or greeted, or its latest statement succeeded
 	prober      *prober   // of its node; nil before the first statement
 	usesHeaders bool      // of a successful response, too
 }

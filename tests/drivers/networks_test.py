@@ -207,13 +207,14 @@ def waiting_behind_a_lock(started, nodes):
 
 @only_if(LONG, "./dev release-check")  # a probe that takes a second would end the statement
 def test_a_long_statement_continues_although_new_connections_reach_other_nodes():
-    """First the address leads to all nodes, and then only to a frozen one that has none of the statements."""
+    """Once probes have begun, the address leads to all nodes, and then only to a frozen one without a statement."""
     network = shared_network()
     network.heal()
     leader, (follower, other) = network.cluster.leader(), network.cluster.followers()
     network.balance([leader.host, follower.host])
     with applications("a long statement", VIRTUAL) as (_, started):
         with waiting_behind_a_lock(started, [leader, follower]) as outlast_probes:
+            outlast_probes()
             network.balance(ADDRESSES)
             outlast_probes()
             other.freeze()

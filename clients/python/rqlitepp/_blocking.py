@@ -97,7 +97,7 @@ class BlockingTransport:
         self._settings = settings
         self._lock = threading.RLock()  # a generator of parameters may use the connection
         self._idle: Socket | None = None  # only between two exchanges, so an unfinished one is never continued
-        self._used = 0.0  # when its latest exchange began
+        self._used = 0.0  # when its latest exchange began, or succeeded
         self._interrupted = False
         self._process = os.getpid()
 
@@ -177,7 +177,7 @@ class BlockingTransport:
         try:
             response = self._await_response(connection, exchange)
             if response.status < 300:
-                note_response(exchange.node)
+                self._used = note_response(exchange.node)
             self._idle = None if response.closes else connection
             return response
         finally:

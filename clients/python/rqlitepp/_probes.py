@@ -110,8 +110,10 @@ _responses: dict[Node, float] = {}  # the time of the latest
 _hurries: dict[Node, tuple[float, float]] = {}  # until when, and with which time of silence
 
 
-def note_response(node: Node) -> None:
-    _responses[node] = time.monotonic()
+def note_response(node: Node) -> float:
+    """Returns the time."""
+    now = _responses[node] = time.monotonic()
+    return now
 
 
 def is_only_busy(node: Node) -> bool:

@@ -40,7 +40,7 @@ class StreamTransport:
         self._lock = asyncio.Lock()
         self._streams: Streams | None = None
         self._node: Node | None = None
-        self._used = 0.0  # when their latest exchange began
+        self._used = 0.0  # when their latest exchange began, or succeeded
         self._process = os.getpid()
 
     async def run(self, steps: Steps[T], clean_up: Callable[[], Steps[None]]) -> T:
@@ -94,6 +94,7 @@ class StreamTransport:
             pass
         if response.status < 300:
             note_response(exchange.node)
+            self._used = now()
         if response.closes:
             self.close()
         return response

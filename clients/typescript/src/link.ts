@@ -59,7 +59,7 @@ interface Exchange {
 export class Link {
   node = ""; // empty: it is closed
   pinned = false; // a transaction uses it, so it does not follow the leader
-  #used = 0; // when its latest statement began
+  #used = 0; // the time of its latest response
   #watcher: Watcher | undefined; // of the node
   #socket: net.Socket | undefined;
   #isConnected = false; // so the node may have received the request
@@ -85,9 +85,7 @@ export class Link {
 
   /** Makes sure before a statement that an idle connection works. It returns no promise if that is known. */
   greet(node: string, signal?: AbortSignal): Promise<Response> | undefined {
-    const previous = this.#used;
-    this.#used = performance.now();
-    if (this.#used - previous <= IDLE_MS || !this.leadsTo(node)) return undefined;
+    if (performance.now() - this.#used <= IDLE_MS || !this.leadsTo(node)) return undefined;
     const request = { target: this.settings.prefix + GREETING, into: new Spool(), limitMs: PROBE_MS };
     return this.exchange(node, request, signal);
   }
@@ -210,7 +208,8 @@ export class Link {
     if (!exchange) return;
     const { parser } = exchange;
     const wasRefusedEarly = parser.status !== 200 && (this.#hasUnsent || this.#socket?.writableNeedDrain);
-    if (parser.status === 200 && this.#watcher) this.#watcher.responded = performance.now();
+    this.#used = performance.now();
+    if (parser.status === 200 && this.#watcher) this.#watcher.responded = this.#used;
     if (parser.keepsAlive && !wasRefusedEarly) this.#socket?.unref();
     else this.#disconnect();
     exchange.resolve(parser);

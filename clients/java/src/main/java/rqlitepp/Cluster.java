@@ -94,7 +94,7 @@ final class Cluster {
                 }
                 link = response.keepsAlive ? own : null;
                 if (response.status == 200) {
-                    own.prober.noteResponse();
+                    own.prober.noteResponse(own.used);
                     return response.body;
                 }
                 failures.put(chosen, whyNotTaken(deadline, response));
@@ -141,15 +141,13 @@ final class Cluster {
             own = null;
         }
         own = own == null ? links.take(address) : own;
-        long now = System.nanoTime();
-        if (own != null && now - own.used > TimeUnit.MILLISECONDS.toNanos(IDLE_MILLIS)
+        if (own != null && System.nanoTime() - own.used > TimeUnit.MILLISECONDS.toNanos(IDLE_MILLIS)
                 && !(get(own, settings.prefix + GREETING, within(PROBE_MILLIS, deadline)).keepsAlive && own.isIdle())) {
             own.close();
             own = null;
         }
         own = own == null ? links.connect(address, within(connectMillis, deadline)) : own;
         own.prober = own.prober == null ? Prober.of(settings, address) : own.prober;
-        own.used = now;
         return own;
     }
 
@@ -214,6 +212,7 @@ final class Cluster {
                 wasSent = false; // the node may have refused the request before its end, and said why
             }
             Response response = Response.read(() -> link.read(watch));
+            link.used = System.nanoTime();
             response.keepsAlive &= wasSent;
             keepsAlive = response.keepsAlive;
             return response;

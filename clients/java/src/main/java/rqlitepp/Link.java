@@ -28,7 +28,7 @@ class Link implements AutoCloseable {
     final String address;
     /** Of its address; null before its first statement. */
     Prober prober;
-    /** When its latest statement began. */
+    /** The time of its latest response. */
     long used = System.nanoTime();
     /** When it was last returned to {@link Links}. */
     long idleSince;

@@ -110,8 +110,8 @@ final class Prober {
         return ALL.computeIfAbsent(Arrays.asList(settings.tls, address), unused -> new Prober(address));
     }
 
-    void noteResponse() {
-        responded = nowMillis();
+    void noteResponse(long nanoTime) {
+        responded = TimeUnit.NANOSECONDS.toMillis(nanoTime);
     }
 
     /** Explains a slow handshake or probe. If all connections left the node, they would overload the next. */
