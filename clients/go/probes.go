@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand"
 	"net"
 	"net/http"
 	"strings"
@@ -48,16 +49,14 @@ type proberKey struct {
 type prober struct {
 	node                    string
 	responded, hurriedUntil atomic.Int64 // times since the start of the process
-	slowest                 atomic.Int64 // the duration of recent attempts
+	slowest                 atomic.Int64 // of the attempts that have recently come first
 
 	mutex                   sync.Mutex
 	waiters                 map[string]error // by request number. An error ends the wait
 	hasNewWaiter, isRunning bool
 	begun                   time.Time
 
-	// These belong to the running probe.
-	count int
-	link  link // it is kept, because new ones may stop reaching a live node
+	link link // of the running probe. It is kept, because new ones may stop reaching a live node
 }
 
 func (c *cluster) proberOf(node string) *prober {
@@ -76,10 +75,12 @@ func (p *prober) isOnlyBusy() bool {
 	return time.Since(started)-time.Duration(p.responded.Load()) < probeTime
 }
 
+func (p *prober) isHurried() bool { return time.Since(started) < time.Duration(p.hurriedUntil.Load()) }
+
 // silenceTime is how long a request may make no progress before it needs check.
 func (p *prober) silenceTime() time.Duration {
 	hurried := 2 * time.Duration(p.slowest.Load())
-	if hurried > silenceTime || time.Since(started) > time.Duration(p.hurriedUntil.Load()) {
+	if hurried > silenceTime || !p.isHurried() {
 		return silenceTime
 	}
 	if hurried < silenceTimeMin {
@@ -117,7 +118,7 @@ func (p *prober) forget(number string) {
 
 func (p *prober) run(c *cluster, numbers []string) {
 	lost, responds := map[string]bool{}, true
-	for p.count++; len(numbers) > 0 && responds; {
+	for len(numbers) > 0 && responds {
 		asked, listed := numbers, ""
 		if len(asked) > numbersMax {
 			asked = asked[:numbersMax]
@@ -147,6 +148,7 @@ func (p *prober) ask(c *cluster, target string) (lost string, responds bool) {
 	type result struct {
 		link link
 		lost string
+		took time.Duration
 	}
 	results, ended := make(chan result), make(chan struct{})
 	defer close(ended)
@@ -159,18 +161,16 @@ func (p *prober) ask(c *cluster, target string) (lost string, responds bool) {
 		if errors.Is(err, context.DeadlineExceeded) {
 			return // a refusal is no failure: a node that is shutting down still finishes its requests
 		}
-		if p.slowest.Store(p.slowest.Load() / 2); int64(time.Since(begun)) > p.slowest.Load() {
-			p.slowest.Store(int64(time.Since(begun)))
-		}
 		select {
-		case results <- result{over, response.lost}:
+		case results <- result{over, response.lost, time.Since(begun)}:
 		case <-ended:
 			over.close()
 		}
 	}
 	pause, left := p.silenceTime()/2, attempts
-	if pause < silenceTime/2 {
-		if left = hurriedAttempts; p.count%3 == 0 { // or round robin could give each resend to the same node
+	if p.isHurried() {
+		left = hurriedAttempts
+		for extra := rand.Intn(3); extra > 0; extra-- { // or round robin could give each resend to the same node
 			go attempt(link{})
 		}
 	}
@@ -180,6 +180,9 @@ func (p *prober) ask(c *cluster, target string) (lost string, responds bool) {
 		select {
 		case first := <-results:
 			p.link = first.link
+			if p.slowest.Store(p.slowest.Load() / 2); int64(first.took) > p.slowest.Load() {
+				p.slowest.Store(int64(first.took))
+			}
 			return first.lost, true
 		case <-time.After(pause):
 		}

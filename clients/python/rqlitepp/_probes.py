@@ -11,6 +11,7 @@ import math
 import os
 import queue
 import re
+import secrets
 import threading
 import time
 from collections.abc import Callable
@@ -40,15 +41,14 @@ class _Prober:
         self._node = node
         self._running = threading.Lock()
         self._begun = -math.inf
-        self._count = 0
-        self._slowest = 0.0  # of the recent attempts
+        self._slowest = 0.0  # of the attempts that have recently come first
         self._connection: Socket | None = None  # it is kept, because new ones may stop reaching a live node
 
     def start_if_due(self, settings: Settings) -> None:
         age = time.monotonic() - self._begun
         is_due = age >= (silence_seconds(self._node) if self.has_new_waiter else SILENCE_SECONDS)
         if is_due and not self._running.locked():
-            self._begun, self._count, self.has_new_waiter = time.monotonic(), self._count + 1, False
+            self._begun, self.has_new_waiter = time.monotonic(), False
             self._connection = self._connection if age < IDLE_SECONDS else None
             _in_background(lambda: self._run(settings))
 
@@ -78,28 +78,29 @@ class _Prober:
                 if not connection or not connection.is_idle():
                     connection = Socket(self._node, settings.tls(), PROBE_SECONDS, addresses)
                 response = connection.ask(request, PROBE_SECONDS)
-                self._slowest = max(time.monotonic() - begun, self._slowest / 2)
-                responses.put((response.headers.get("x-rqlite-lost", ""), None if response.closes else connection))
+                lost = response.headers.get("x-rqlite-lost", "")
+                responses.put((lost, None if response.closes else connection, time.monotonic() - begun))
             except (Broken, Lost, Silent, OSError) as error:
                 # A node that is shutting down still finishes its requests; one that has exited has closed ours.
                 if isinstance(error, Lost) or isinstance(error.__cause__, ConnectionError):
-                    responses.put(("", None))
+                    responses.put(("", None, 0.0))
 
         request = request_for(settings, self._node, "GET", "/readyz?noleader&requests=" + numbers)
-        responses: queue.Queue[tuple[str, Socket | None]] = queue.Queue()
+        responses: queue.Queue[tuple[str, Socket | None, float]] = queue.Queue()
         try:
             addresses: list[Any] = [] if self._connection else addresses_of(self._node)
         except (Broken, OSError):
             return None
         pause = silence_seconds(self._node) / 2
-        is_hurried = pause < SILENCE_SECONDS / 2
-        if is_hurried and self._count % 3 == 0:  # or round robin could give each resend to the same node
+        is_hurried = time.monotonic() < _hurries.get(self._node, (0.0, 0.0))[0]
+        for _ in range(secrets.randbelow(3) * is_hurried):  # or round robin could give each resend to the same node
             _in_background(functools.partial(attempt, None))
         for _ in range(_HURRIED_ATTEMPTS if is_hurried else _ATTEMPTS):
             kept, self._connection = self._connection, None
             _in_background(functools.partial(attempt, kept))
             with contextlib.suppress(queue.Empty):
-                lost, self._connection = responses.get(timeout=pause)
+                lost, self._connection, seconds = responses.get(timeout=pause)
+                self._slowest = max(seconds, self._slowest / 2)
                 return lost
             pause = min(2 * pause, SILENCE_SECONDS / 2)
         return None

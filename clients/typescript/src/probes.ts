@@ -1,5 +1,6 @@
 // Which node to use, and whether a request is alive. All clients of a thread share this knowledge.
 
+import { randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { withTimeout } from "./deadline";
 import { ignore, Unclaimed } from "./errors";
@@ -59,10 +60,9 @@ export class Prober implements Watcher {
   #hasNewWaiter = false;
   #isRunning = false;
   #hurriedUntil = 0;
-  #slowestMs = 0; // of the recent attempts
+  #slowestMs = 0; // of the attempts that have recently come first
   #link: Link | undefined; // it is kept, because new ones may stop reaching a live node
   #begun = -Infinity;
-  #count = 0;
 
   private constructor(private readonly node: string) {}
 
@@ -101,7 +101,7 @@ export class Prober implements Watcher {
   }
 
   async #probe(waiters: Waiter[]): Promise<void> {
-    [this.#begun, this.#count, this.#hasNewWaiter] = [performance.now(), this.#count + 1, false];
+    [this.#begun, this.#hasNewWaiter] = [performance.now(), false];
     const fail = (concerns: (waiter: Waiter) => boolean, error: Error) => {
       for (const waiter of this.#waiters) if (concerns(waiter)) waiter.fail(error);
     };
@@ -127,13 +127,14 @@ export class Prober implements Watcher {
     const attempt = async (link = new Link(settings)) => {
       const begun = performance.now();
       const { status, lost = "" } = await get(link, this.node, target);
-      if (status !== SILENT) this.#slowestMs = Math.max(performance.now() - begun, this.#slowestMs / 2);
       if (status === SILENT || hasEnded) return link.close();
       [result, hasEnded, this.#link] = [lost, true, link];
+      this.#slowestMs = Math.max(performance.now() - begun, this.#slowestMs / 2);
       wake();
     };
-    const isHurried = this.silenceMs < SILENCE_MS;
-    if (isHurried && this.#count % 3 === 0) void attempt(); // or round robin could give each resend to the same node
+    const isHurried = performance.now() < this.#hurriedUntil;
+    // Otherwise round robin could give each resend to the same node.
+    for (let extra = isHurried ? randomInt(3) : 0; extra > 0; extra--) void attempt();
     let pauseMs = this.silenceMs / 2;
     for (let left = isHurried ? HURRIED_ATTEMPTS : ATTEMPTS; left > 0 && !hasEnded; left--) {
       void attempt(this.#link);

@@ -11,6 +11,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 
@@ -36,15 +37,14 @@ final class Prober {
     private final Set<Waiter> waiters = ConcurrentHashMap.newKeySet();
     private volatile long responded = nowMillis() - Cluster.PROBE_MILLIS;
     private volatile long hurriedUntil = nowMillis();
-    /** Of the recent attempts. */
+    /** Of the attempts that have recently come first. */
     private volatile long slowestMillis;
     /** The monitor guards these three. */
     private long begun = nowMillis() - SILENCE_MILLIS;
     private boolean hasNewWaiter;
     private boolean isRunning;
-    /** These two belong to the running probe. The link is kept, because new ones may stop reaching a live node. */
+    /** Of the running probe. It is kept, because new ones may stop reaching a live node. */
     private Link link;
-    private int count;
 
     /** A node has reported that only a silent member can have the request. */
     static final class Unclaimed extends InterruptedIOException {
@@ -145,7 +145,6 @@ final class Prober {
                 link.close();
                 link = null;
             }
-            count++;
             List<Waiter> all = List.copyOf(waiters);
             Links.BACKGROUND.execute(() -> {
                 Set<List<Integer>> unacknowledged = readTcpTables();
@@ -179,8 +178,9 @@ final class Prober {
     private String ask(Cluster cluster, String numbers) {
         String target = "/readyz?noleader&requests=" + numbers;
         CompletableFuture<Answer> first = new CompletableFuture<>();
-        boolean isHurried = silenceMillis() < SILENCE_MILLIS;
-        if (isHurried && count % 3 == 0) { // or round robin could give each resend to the same node
+        boolean isHurried = nowMillis() < hurriedUntil;
+        // Otherwise round robin could give each resend to the same node.
+        for (int extra = isHurried ? ThreadLocalRandom.current().nextInt(3) : 0; extra > 0; extra--) {
             Links.BACKGROUND.execute(() -> attempt(cluster, null, target, first));
         }
         long pause = silenceMillis() / 2;
@@ -204,8 +204,10 @@ final class Prober {
             Link.Watch watch = Cluster.within(Cluster.PROBE_MILLIS);
             Link own = kept == null ? cluster.links.connect(address, watch) : kept;
             Response response = cluster.get(own, target, watch);
-            slowestMillis = Math.max(nowMillis() - started, slowestMillis / 2);
-            if (!first.complete(new Answer(response.lost, response.keepsAlive ? own : null))) {
+            long millis = nowMillis() - started;
+            if (first.complete(new Answer(response.lost, response.keepsAlive ? own : null))) {
+                slowestMillis = Math.max(millis, slowestMillis / 2);
+            } else {
                 own.close();
             }
         } catch (IOException e) {
