@@ -34,7 +34,7 @@ def rows_of(name: str, description: str, clients: int, pause_ms: int = 0, work: 
         def run() -> tuple[Outcome, int]:
             outcome = with_costs(lambda: generator.run(clients, stand.seconds), postgres.cpu_seconds)
             postgres.settle()
-            return outcome, generator.result["committed"]
+            return outcome, generator.history_rows
 
         return tpcb.verified_on_postgres(postgres, run)
 
@@ -51,6 +51,8 @@ def rows_of(name: str, description: str, clients: int, pause_ms: int = 0, work: 
     )
     modes = [] if work else ["concurrent", "immediate"]
     others = [row(f"-{mode}", f"{description}, {mode}", transaction_mode=mode) for mode in modes]
+    if work == "read":
+        others.append(row("-weak", f"{description}, weak", level="weak"))
     return [baseline, row("", description), *others]
 
 
@@ -79,6 +81,7 @@ DRIVERS = [
     *rows_of("tpcb-paused", "TPC-B in Go with TLS, 32 clients, 1 ms between statements", 32, 1),
     *rows_of("tpcb", "TPC-B in Go with TLS, 32 clients, no pause", 32),
     *rows_of("tpcb", "TPC-B in Go with TLS, 1 client", 1),
+    *rows_of("read", "point read in Go with TLS, 1 client", 1, work="read"),
     *rows_of("insert", "INSERT in Go with TLS, 64 clients", 64, work="insert"),
     foreign_keys_row("go-fk@64", "on a cluster that enforces them", enforced=True),
     foreign_keys_row("go-fk-unenforced@64", "on a cluster that does not", enforced=False),

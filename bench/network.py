@@ -67,8 +67,8 @@ class Network:
         with self.delays.open("r+b") as file:  # it is mapped, so it must not be truncated
             file.write(struct.pack("3q", *(1000 * milliseconds * (letter in which) for letter in "CPS")))
 
-    def link_to(self, port: int, kind: str) -> int:
-        with socket.create_server(("127.0.0.1", 0)) as listener:
+    def link_to(self, port: int, kind: str, from_port: int = 0) -> int:
+        with socket.create_server(("127.0.0.1", from_port)) as listener:
             command = [os.path.join(BIN, "slow_link"), kind, str(port)]
             relay = self.cleanup.enter_context(subprocess.Popen(command, stdin=listener.fileno(), env=self.environment))
             self.cleanup.callback(relay.kill)

@@ -105,21 +105,26 @@ def postgres_table(results: dict[Row, list[Outcome]], others: dict[Row, list[Out
     """A Markdown table of the rows that are compared with PostgreSQL. `others` are the results of --against."""
     baselines = {row.name: runs for row, runs in results.items() if row.baseline}
     head = ["work", "ours/s", "PostgreSQL/s", "ratio", "servers' CPU ratio", "conflicts"]
-    lines = [head + (["other/s", "other's ratio"] if others else [])]
+    lines = [head + (["other/s", "other's ratio", "other's CPU ratio"] if others else [])]
     footnotes = set()
 
     def rate(runs: list[Outcome]) -> str:
         footnotes.update(notes(runs))
         return short(figure(runs, "value")) + ("*" if notes(runs) else "")
 
+    def cpu_ratio(runs: list[Outcome]) -> str:
+        return cpu.text() if (cpu := beside(runs).get(SERVER_CPU)) else ""
+
     for row, runs in results.items():
         if row.beside not in baselines:
             continue
         ratio, conflicts = "of %s" % row.beside, beside(runs).get(CONFLICTS)
         line = [row.does, rate(runs), rate(baselines[row.beside]), beside(runs)[ratio].text()]
-        line.append(cpu.text() if (cpu := beside(runs).get(SERVER_CPU)) else "")
+        line.append(cpu_ratio(runs))
         line.append(short(conflicts) + " %" if conflicts else "")
-        lines.append(line + ([rate(others[row]), beside(others[row])[ratio].text()] if others else []))
+        if others:
+            line += [rate(others[row]), beside(others[row])[ratio].text(), cpu_ratio(others[row])]
+        lines.append(line)
     return "\n".join(aligned(lines) + ["\n* " + note for note in sorted(footnotes)])
 
 

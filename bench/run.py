@@ -22,6 +22,7 @@ from history import HISTORY
 from jdbc_load import JDBC_LOAD
 from large import LARGE
 from load import Outcome
+from pages import PAGES
 from paths import PATHS
 from pauses import PAUSES
 from postgres_rows import POSTGRES
@@ -33,7 +34,7 @@ from statements import STATEMENTS
 from tpcc import TPCC
 
 DEFAULT = ROWS + PATHS + POSTGRES + DRIVERS
-ALL = DEFAULT + STATEMENTS + TPCC + JDBC_LOAD + PAUSES + SCALE + DATABASES + HISTORY + LARGE
+ALL = DEFAULT + STATEMENTS + TPCC + JDBC_LOAD + PAGES + PAUSES + SCALE + DATABASES + HISTORY + LARGE
 FLOORS = os.path.join(TOP, "tests/perf/floors.txt")
 
 
@@ -104,7 +105,7 @@ def parser() -> argparse.ArgumentParser:
         nargs="*",
         metavar="ROW",
         help="name, pattern ('insert*') or group; "
-        "none: all but statements, tpcc, pauses, scale, databases, history, large, huge",
+        "none: all but statements, tpcc, pages, pauses, scale, databases, history, large, huge",
     )
     made.add_argument("--quick", action="store_true", help="one run, a second a row")
     made.add_argument("--runs", type=int, metavar="N", help="how many; shown are medians and half of the range (5)")

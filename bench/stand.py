@@ -61,10 +61,14 @@ class Stand:
             self._applications[foreign_keys].leader.sql(f"PRAGMA foreign_keys={foreign_keys:d}")
         return self._applications[foreign_keys]
 
+    def admit_other_users(self) -> None:
+        """PostgreSQL may run as another user."""
+        for folder in (os.path.dirname(self.folder), self.folder):
+            os.chmod(folder, 0o711)
+
     def postgres(self, tls: bool = False, alone: bool = False, settings: str = "") -> Postgres:
         if (key := (tls, alone, settings)) not in self._postgres:
-            for folder in (os.path.dirname(self.folder), self.folder):
-                os.chmod(folder, 0o711)  # PostgreSQL may run as another user
+            self.admit_other_users()
             self._postgres[key] = Postgres(self.new_folder(), *key)
             self._postgres[key].start()
         return self._postgres[key]

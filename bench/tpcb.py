@@ -90,6 +90,11 @@ class Generator:
         self.command, self.pause_ms, self.work = command, pause_ms, work
         self.result: dict[str, Any] = {}  # of the last run
 
+    @property
+    def history_rows(self) -> int:
+        """The number that the last run has inserted."""
+        return int(self.result["committed"]) if self.work in (None, "insert") else 0
+
     def run(self, clients: int, seconds: int) -> Outcome:
         arguments = map(
             str, (clients, SCALE, self.pause_ms * 1000, WARMUP_SECONDS, seconds, *filter(None, [self.work]))
@@ -124,7 +129,7 @@ def verified_on_cluster(cluster: Cluster, generator: Generator, clients: int, se
     result = generator.result
     if conflicts:
         outcome.beside[CONFLICTS] = 100 * result["conflicts"] / result["committed"]
-    balance, history_rows = before.history + result["delta_sum"], before.history_rows + result["committed"]
+    balance, history_rows = before.history + result["delta_sum"], before.history_rows + generator.history_rows
     verify("the leader", Totals(*query(leader, TOTALS, "strong")), balance, history_rows)
     for node in cluster.nodes:
         wait_for_rows(node, "pgbench_history", history_rows)
@@ -140,13 +145,13 @@ def on_postgres(postgres: Postgres, clients: int, pause_ms: int, seconds: int) -
 
 
 def verified_on_postgres(postgres: Postgres, run: Callable[[], tuple[Outcome, int]]) -> Outcome:
-    """`run` also returns the number of commits."""
+    """`run` also returns the number of history rows that it has inserted."""
     if postgres.sql("SELECT to_regclass('pgbench_history') IS NULL") == ["t"]:
         postgres.run("pgbench", "--initialize", "--quiet", "--scale", str(SCALE))
         postgres.settle()
     before = Totals(*map(int, postgres.sql(TOTALS)))
-    outcome, commits = run()
+    outcome, inserted = run()
     totals = {port: Totals(*map(int, postgres.sql(TOTALS, port))) for port in postgres.servers}
     for port, found in totals.items():
-        verify(f"PostgreSQL (port {port})", found, totals[postgres.port].history, before.history_rows + commits)
+        verify(f"PostgreSQL (port {port})", found, totals[postgres.port].history, before.history_rows + inserted)
     return outcome

@@ -14,6 +14,13 @@ import (
 // Run calls transaction from one goroutine per client, without a pause, and returns the figures that bench/tpcb.py
 // reads. Only "committed", the number of calls, includes those that end outside of the measurement.
 func Run(clients, warmupSeconds, seconds int, transaction func(client int, random *rand.Rand)) map[string]any {
+	return RunEvery(0, clients, warmupSeconds, seconds, transaction)
+}
+
+// RunEvery is Run with at most one call per interval from each client. The latencies exclude the pauses.
+func RunEvery(
+	interval time.Duration, clients, warmupSeconds, seconds int, transaction func(client int, random *rand.Rand),
+) map[string]any {
 	from := time.Now().Add(time.Duration(warmupSeconds) * time.Second)
 	until := from.Add(time.Duration(seconds) * time.Second)
 	var running sync.WaitGroup
@@ -34,6 +41,7 @@ func Run(clients, warmupSeconds, seconds int, transaction func(client int, rando
 					latencies = append(latencies, ended.Sub(begun))
 				}
 				mutex.Unlock()
+				time.Sleep(interval - ended.Sub(begun))
 			}
 		}(client)
 	}

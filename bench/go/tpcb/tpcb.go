@@ -102,7 +102,8 @@ func main() {
 		timing.Check(err)
 		w.statements = append(w.statements, statement)
 	}
-	result := timing.Run(clients, timing.Argument(6), timing.Argument(7), w.transaction)
+	interval := intervals[os.Args[len(os.Args)-1]]
+	result := timing.RunEvery(interval, clients, timing.Argument(6), timing.Argument(7), w.transaction)
 	result["conflicts"], result["delta_sum"] = w.conflicts.Load(), w.deltaSum.Load()
 	timing.Check(json.NewEncoder(os.Stdout).Encode(result))
 }

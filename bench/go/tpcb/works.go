@@ -1,6 +1,11 @@
 package main
 
-// works are the workloads of network.py and drivers.py besides TPC-B.
+import "time"
+
+// intervals are for the works that do not run as often as they can.
+var intervals = map[string]time.Duration{"page": 200 * time.Millisecond}
+
+// works are the workloads of network.py, drivers.py and pages.py besides TPC-B.
 var works = map[string]func(w *workload, account int) error{
 	"connect": func(w *workload, account int) error {
 		w.db.SetMaxIdleConns(0)
@@ -8,6 +13,14 @@ var works = map[string]func(w *workload, account int) error{
 	},
 	"read": func(w *workload, account int) error {
 		return w.statements[selectAccount].QueryRow(account).Scan(new(int64))
+	},
+	"page": func(w *workload, account int) error {
+		for i := 0; i < 10; i++ {
+			if err := w.statements[selectAccount].QueryRow(1 + (account+i)%100_000).Scan(new(int64)); err != nil {
+				return err
+			}
+		}
+		return nil
 	},
 	"reads": func(w *workload, account int) error {
 		tx, err := w.db.Begin()
