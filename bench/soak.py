@@ -16,6 +16,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
+import soak_driver
+from application_cluster import ApplicationCluster
 from load import Load, rqbench
 from rows import INSERT, READ, insert, mixed, queued, reads, text_of, tx, tx_read
 from run import progress
@@ -49,9 +51,14 @@ def is_of_log(path: str) -> bool:
     return os.path.basename(os.path.dirname(path)) in ("raft", "journal")
 
 
+def is_late(path: str) -> bool:
+    """A node creates these permanent files when it first needs them."""
+    return os.path.basename(path) in ("retractions", "token-uses")
+
+
 def files(node: Node) -> set[str]:
     found = {os.path.join(parent, name) for parent, _, names in os.walk(node.folder) for name in names}
-    return {os.path.relpath(path, node.folder) for path in found if not is_of_log(path)}
+    return {os.path.relpath(path, node.folder) for path in found if not is_of_log(path) and not is_late(path)}
 
 
 def opened(node: Node) -> Counter[str]:
@@ -89,6 +96,7 @@ def back_up(node: Node) -> None:
 
 def loads(cluster: Cluster) -> list[Callable[[], object]]:
     leader, follower = cluster.leader, cluster.follower
+    leader.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)", *[INSERT] * 1000)
 
     def under(load: Load, node: Node, connections: int) -> Callable[[], object]:
         return lambda: load(node, connections, ROUND)
@@ -119,9 +127,9 @@ def repeated(work: Callable[[], object], over: threading.Event, failures: list[s
             return
 
 
-def at_work(cluster: Cluster, over: threading.Event, failures: list[str]) -> Callable[[], None]:
+def at_work(works: list[Callable[[], object]], over: threading.Event, failures: list[str]) -> Callable[[], None]:
     """Starts all loads; what is returned waits for their end."""
-    threads = [threading.Thread(target=repeated, args=(work, over, failures)) for work in loads(cluster)]
+    threads = [threading.Thread(target=repeated, args=(work, over, failures)) for work in works]
     for thread in threads:
         thread.start()
 
@@ -160,26 +168,38 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="./dev soak", description=__doc__)
     parser.add_argument("minutes", nargs="?", type=float, default=60)
     parser.add_argument("--dir", help="where the databases are while it runs")
+    parser.add_argument(
+        "--driver",
+        type=float,
+        metavar="RATE",
+        help="run this load instead: RATE transactions and single statements per second, through the Python driver, "
+        "on a cluster from `rqlited init`",
+    )
     options = parser.parse_args()
     folder = tempfile.mkdtemp(prefix="rq-soak-", dir=options.dir)
     binary = os.environ.get("RQLITED", os.path.join(BIN, "rqlited"))
-    cluster = Cluster(binary, os.path.join(folder, "cluster"), 3, "-watch")
+    data = os.path.join(folder, "cluster")
+    cluster = ApplicationCluster(binary, data) if options.driver else Cluster(binary, data, 3, "-watch")
     problems: list[str] = []
     try:
-        cluster.leader.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)", *[INSERT] * 1000)
+        if isinstance(cluster, ApplicationCluster):
+            cluster.start()
+            works = soak_driver.loads(cluster, options.driver, ROUND)
+        else:
+            works = loads(cluster)
         over = threading.Event()
         over.set()
-        at_work(cluster, over, problems)()  # once, so that pools and caches are filled
+        at_work(works, over, problems)()  # once, so that pools and caches are filled
         time.sleep(ROUND)
         at_rest = [(Sample.of(node), opened(node), files(node)) for node in cluster.nodes]
         samples: list[list[Sample]] = [[] for _ in cluster.nodes]
         over.clear()
-        finished = at_work(cluster, over, problems)
+        finished = at_work(works, over, problems)
         end = time.monotonic() + options.minutes * 60
         while time.monotonic() < end and not over.wait(1):
             for of_node, node in zip(samples, cluster.nodes):
                 of_node.append(Sample.of(node))
-            told = "; ".join("%.0f MB, %d descriptors" % (s[-1].memory_mb, s[-1].descriptors) for s in samples)
+            told = "; ".join("%.1f MB, %d descriptors" % (s[-1].memory_mb, s[-1].descriptors) for s in samples)
             if len(samples[0]) % (1 if sys.stderr.isatty() else 60) == 0:
                 progress("%.1f minutes left: %s" % ((end - time.monotonic()) / 60, told))
         over.set()
