@@ -1,11 +1,6 @@
 #include "auth/access.h"
 
-#include <openssl/evp.h>
-#include <openssl/sha.h>
-
-#include <array>
-
-#include "base/assert.h"
+#include "auth/sha256.h"
 #include "base/hex.h"
 #include "base/json_reader.h"
 #include "base/json_writer.h"
@@ -98,12 +93,6 @@ std::uint64_t version_of_token(std::string_view secret) {
   return to_number<std::uint64_t>(secret.substr(0, end)).value_or(0);
 }
 
-// Each layer that checks a request calls this. SHA256() would look up the algorithm every time, under a lock.
-std::string token_hash(std::string_view secret) {
-  static const EVP_MD* const sha256 = EVP_MD_fetch(nullptr, "SHA256", nullptr);
-  std::array<unsigned char, SHA256_DIGEST_LENGTH> digest{};
-  RQ_ASSERT(EVP_Digest(secret.data(), secret.size(), digest.data(), nullptr, sha256, nullptr) == 1);
-  return hex_of({reinterpret_cast<const char*>(digest.data()), digest.size()});
-}
+std::string token_hash(std::string_view secret) { return hex_of(bytes_of(sha256({secret}))); }
 
 }  // namespace rq::auth

@@ -1,11 +1,9 @@
 #include "auth/authority.h"
 
-#include <openssl/hmac.h>
 #include <openssl/rand.h>
 #include <sys/stat.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <chrono>
 #include <cstring>
@@ -17,6 +15,7 @@
 #include <vector>
 
 #include "auth/sessions.h"
+#include "auth/sha256.h"
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/contain.h"
@@ -37,7 +36,6 @@ constexpr std::size_t kEndedMax = 100'000;  // each took a right password and a 
 constexpr auto kLookEvery = std::chrono::seconds(1);  // whether the file was changed
 constexpr auto kLogSecondaryEvery = std::chrono::minutes(1);  // for each user
 
-using Digest = std::array<unsigned char, 32>;
 using Done = std::function<void(Result<Caller>)>;
 
 std::string last_error() {
@@ -201,7 +199,7 @@ class FileAuthority final : public Authority, public Sessions {
     return store_;
   }
   Match accept(std::shared_ptr<const CredentialStore> store, const User& user, const Password& matched);
-  Digest digest(std::string text, std::string_view password) const;
+  Digest digest(std::string_view text, std::string_view password) const;
   Digest question_of(const User& user, std::string_view password) const;
   bool is_verified(const std::string& hash, std::string_view password) const;
   void forget_removed_hashes();  // with mutex_ held
@@ -211,7 +209,7 @@ class FileAuthority final : public Authority, public Sessions {
   const std::string path_;
   const Clock* clock_ = nullptr;  // null: no sessions
   std::function<std::uint64_t()> cluster_key_;
-  std::array<unsigned char, 32> key_{};  // of the digests: they mean nothing outside of this process
+  Digest key_{};  // of the digests: they mean nothing outside of this process
   ReplicatedUsers replicated_{[this] { merge_if_outdated(); }};
   std::atomic<bool> had_table_grants_{false};
   mutable std::mutex mutex_;             // guards all below
@@ -268,14 +266,9 @@ FileAuthority::Match FileAuthority::match_session(const Signing& signing, std::s
   return {store};
 }
 
-Digest FileAuthority::digest(std::string text, std::string_view password) const {
-  text.append(1, '\0').append(password);
-  Digest out{};
-  unsigned size = 0;
-  HMAC(EVP_sha256(), key_.data(), static_cast<int>(key_.size()), reinterpret_cast<const unsigned char*>(text.data()),
-       text.size(), out.data(), &size);
-  RQ_ASSERT(size == out.size());
-  return out;
+// A digest is only compared and never revealed, so nobody can extend one. HMAC would protect against only that.
+Digest FileAuthority::digest(std::string_view text, std::string_view password) const {
+  return sha256({bytes_of(key_), text, std::string_view("\0", 1), password});
 }
 
 // Covers all of the user's passwords: a password that was wrong may be right after a second one was added.

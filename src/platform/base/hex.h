@@ -8,11 +8,11 @@ namespace rq {
 
 inline std::string hex_of(std::string_view bytes) {
   constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string out;
-  out.reserve(2 * bytes.size());
+  std::string out(2 * bytes.size(), '0');
+  char* next = out.data();
   for (const char c : bytes) {
-    out += kDigits[static_cast<unsigned char>(c) >> 4U];
-    out += kDigits[static_cast<unsigned char>(c) & 15U];
+    *next++ = kDigits[static_cast<unsigned char>(c) >> 4U];
+    *next++ = kDigits[static_cast<unsigned char>(c) & 15U];
   }
   return out;
 }
