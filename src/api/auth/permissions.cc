@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <optional>
 
 #include "base/database_name.h"
 #include "base/go_text.h"
@@ -41,10 +42,14 @@ const Known* find_known(std::string_view name) {
   return found == kKnown.end() ? nullptr : found;
 }
 
-bool holds_in(const Permissions& held, std::string_view permission, std::string_view database) {
-  const std::string prefix = std::string(permission) + '@';
-  for (auto one = held.lower_bound(prefix); one != held.end() && one->starts_with(prefix); ++one)
-    if (matches_database(std::string_view(*one).substr(prefix.size()), database)) return true;
+// Whether `held` has the name itself, if that `counts`, or with a pattern that matches the database, if there is one.
+// All of these are neighbors in the set.
+bool holds(const Permissions& held, std::string_view name, bool counts, std::optional<std::string_view> database) {
+  for (auto one = held.lower_bound(name); one != held.end() && one->starts_with(name); ++one) {
+    const std::string_view scope = std::string_view(*one).substr(name.size());
+    if (scope.empty() && counts) return true;
+    if (database && scope.starts_with('@') && matches_database(scope.substr(1), *database)) return true;
+  }
   return false;
 }
 
@@ -52,13 +57,11 @@ bool holds_in(const Permissions& held, std::string_view permission, std::string_
 
 bool grants(const Permissions& held, std::string_view permission, std::string_view database) {
   if (permission == kRead) return grants(held, "query", database) || !granted_tables(held, database).empty();
-  const bool unscoped = held.contains(permission);
-  if ((unscoped && database == kMainDatabase) || held.contains("all")) return true;
   const Known* const known = find_known(permission);
-  if (known == nullptr) return false;
-  if (unscoped && known->reach != Reach::Database) return true;
-  if (known->reach == Reach::Cluster) return false;
-  return holds_in(held, permission, database) || (permission != "databases" && holds_in(held, "all", database));
+  const bool counts_unscoped = database == kMainDatabase || (known != nullptr && known->reach != Reach::Database);
+  const auto scope = known != nullptr && known->reach != Reach::Cluster ? std::optional(database) : std::nullopt;
+  return holds(held, permission, counts_unscoped, scope) ||
+         holds(held, "all", /*counts=*/true, permission == "databases" ? std::nullopt : scope);
 }
 
 Permissions permissions_in(const Permissions& held, std::string_view database) {
