@@ -336,44 +336,55 @@ void append_base64(std::string& out, std::string_view bytes) {
   if (two) next[2] = kBase64[group >> 6 & 63];
 }
 
-std::optional<std::string> decode_base64(std::string_view text) {
-  static constexpr auto kValues = [] {
-    std::array<std::int8_t, 256> values{};
-    for (auto& value : values) value = -1;
-    for (int i = 0; i < 64; ++i) values[static_cast<unsigned char>(kBase64[i])] = static_cast<std::int8_t>(i);
-    return values;
-  }();
-  if (text.size() % 4 != 0) return std::nullopt;
-  std::size_t padding = 0;
-  while (padding < 2 && !text.empty() && text.back() == '=') {
-    text.remove_suffix(1);
-    ++padding;
+namespace {
+
+using DigitValues = std::array<std::int8_t, 256>;  // -1: no digit
+
+constexpr DigitValues base64_values(bool any_alphabet) {
+  DigitValues values{};
+  for (auto& value : values) value = -1;
+  for (int i = 0; i < 64; ++i) values[static_cast<unsigned char>(kBase64[i])] = static_cast<std::int8_t>(i);
+  if (any_alphabet) {
+    values['-'] = values[' '] = values['+'];
+    values['_'] = values['/'];
   }
-  std::string out(text.size() * 3 / 4, '\0');
+  return values;
+}
+
+// `digits` has no padding.
+std::optional<std::string> decode_digits(std::string_view digits, const DigitValues& values) {
+  if (digits.size() % 4 == 1) return std::nullopt;
+  std::string out((digits.size() + 3) / 4 * 3, '\0');
   char* next = out.data();
-  unsigned group = 0;
-  int bits = 0;
-  for (const char c : text) {
-    const int value = kValues[static_cast<unsigned char>(c)];
-    if (value < 0) return std::nullopt;
-    group = group << 6 | static_cast<unsigned>(value);
-    bits += 6;
-    if (bits < 8) continue;
-    bits -= 8;
-    *next++ = static_cast<char>(group >> bits & 0xff);
-  }
+  std::uint32_t seen = 0;  // bit 31 is set after a character that is no digit
+  const auto decode_four = [&](const char* four) {
+    const auto at = [&](int i) { return static_cast<std::uint32_t>(values[static_cast<unsigned char>(four[i])]); };
+    const std::uint32_t group = at(0) << 18 | at(1) << 12 | at(2) << 6 | at(3);
+    seen |= group;
+    for (const int shift : {16, 8, 0}) *next++ = static_cast<char>(group >> shift);
+  };
+  const std::size_t whole = digits.size() / 4 * 4;
+  for (std::size_t i = 0; i < whole; i += 4) decode_four(&digits[i]);
+  std::array last = {'A', 'A', 'A', 'A'};
+  if (digits.copy(last.data(), last.size(), whole) != 0) decode_four(last.data());
+  if (seen >> 31 != 0) return std::nullopt;
+  out.resize(digits.size() * 3 / 4);
   return out;
 }
 
+}  // namespace
+
+std::optional<std::string> decode_base64(std::string_view text) {
+  static constexpr DigitValues kValues = base64_values(false);
+  if (text.size() % 4 != 0) return std::nullopt;
+  for (int padding = 0; padding < 2 && text.ends_with('='); ++padding) text.remove_suffix(1);
+  return decode_digits(text, kValues);
+}
+
 std::optional<std::string> decode_any_base64(std::string_view text) {
-  std::string plain(text.substr(0, std::min(text.find('='), text.size())));
-  if (text.find_first_not_of('=', plain.size()) != std::string_view::npos || plain.size() % 4 == 1) return std::nullopt;
-  for (char& c : plain) {
-    if (c == '-' || c == ' ') c = '+';
-    if (c == '_') c = '/';
-  }
-  plain.append((4 - plain.size() % 4) % 4, '=');
-  return decode_base64(plain);
+  static constexpr DigitValues kValues = base64_values(true);
+  while (text.ends_with('=')) text.remove_suffix(1);
+  return decode_digits(text, kValues);
 }
 
 void JsonIndenter::operator()(std::string_view compact, std::string& out) {

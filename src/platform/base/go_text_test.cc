@@ -100,6 +100,30 @@ TEST(GoText, Base64GoesThereAndBack) {
   EXPECT_FALSE(decode_base64("????"));
 }
 
+TEST(GoText, Base64RefusesAnotherCharacterAtEachPlace) {
+  const std::string good = "Zm9vYmFyYg==";
+  for (std::size_t i = 0; i < good.size(); ++i) {
+    for (const char bad : {'?', '\0', '\xff'}) {
+      std::string text = good;
+      text[i] = bad;
+      EXPECT_FALSE(decode_base64(text)) << i;
+      EXPECT_FALSE(decode_any_base64(text)) << i;
+    }
+  }
+  for (const char* text : {"Zg=a", "Z===", "=Zg="}) {
+    EXPECT_FALSE(decode_base64(text)) << text;
+    EXPECT_FALSE(decode_any_base64(text)) << text;
+  }
+}
+
+TEST(GoText, OnlyTheLenientDecoderTakesOtherAlphabetsAndPaddings) {
+  EXPECT_EQ(decode_base64("+/8="), "\xfb\xff");
+  for (const char* text : {"-_8=", " /8=", "+/8", "+/8=====", "-_8"}) {
+    EXPECT_FALSE(decode_base64(text)) << text;
+    EXPECT_EQ(decode_any_base64(text), "\xfb\xff") << text;
+  }
+}
+
 TEST(GoText, IndentsJson) {
   EXPECT_EQ(pretty_json(R"({"a":[1,{"b":"x,[\""}],"c":[],"d":{}})"),
             "{\n    \"a\": [\n        1,\n        {\n            \"b\": \"x,[\\\"\"\n        }\n    ],\n    \"c\": "
