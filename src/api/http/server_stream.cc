@@ -19,7 +19,7 @@ bool looks_like_http(std::string_view bytes) {
 
 // Replaces `size` bytes after buffer[0, end) with their plain text, and returns its size.
 std::size_t Stream::decrypt(std::string& buffer, std::size_t end, std::size_t size, error_code& error) {
-  const std::string_view bytes = scratch_.assign(buffer, end, size);
+  const std::string_view bytes = std::string_view(buffer).substr(end, size);
   if (!std::exchange(begun_, true) && !tls::is_handshake(bytes) && looks_like_http(bytes)) {
     error_code ignored;
     (void)socket_.write_some(net::buffer(kPlainOnTls), ignored);
@@ -27,15 +27,16 @@ std::size_t Stream::decrypt(std::string& buffer, std::size_t end, std::size_t si
     error = net::error::connection_aborted;
     return 0;
   }
-  buffer.resize(end);
-  ended_ = !session_->receive(bytes, buffer);
+  scratch_.clear();
+  ended_ = !session_->receive(bytes, scratch_);
+  buffer.replace(end, scratch_.size(), scratch_);  // never shrinks it: the next read would fill it with zeros again
   if (ended_) failure_ = session_->error();
   wire_ += session_->out();  // small: an empty socket buffer takes it, else it goes with the next bytes
   session_->out().clear();
   error_code ignored;
   (void)send_wire(ignored);
-  if (ended_ && buffer.size() == end) error = net::error::eof;
-  return buffer.size() - end;
+  if (ended_ && scratch_.empty()) error = net::error::eof;
+  return scratch_.size();
 }
 
 // True: all that was encrypted is on its way.

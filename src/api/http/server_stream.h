@@ -28,7 +28,7 @@ class Stream {
   using Socket = boost::asio::basic_stream_socket<Tcp, boost::asio::io_context::executor_type>;
   using error_code = boost::system::error_code;
 
-  // `session`: null without TLS. `scratch`: of the thread; what comes is decrypted from there.
+  // `session`: null without TLS. `scratch`: of the thread; what comes is decrypted into it.
   Stream(Socket&& socket, std::unique_ptr<tls::Session> session, std::string& scratch)
       : socket_(std::move(socket)), session_(std::move(session)), scratch_(scratch) {}
 
