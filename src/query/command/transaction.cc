@@ -9,7 +9,12 @@ namespace rq::command {
 namespace {
 
 constexpr std::size_t kSecretBytes = 16;
-constexpr std::string_view kDigits = "0123456789abcdef";
+
+// Of a hexadecimal digit in lower case; -1 for any other character.
+int digit_value(char c) {
+  if (c >= '0' && c <= '9') return c - '0';
+  return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
 
 }  // namespace
 
@@ -51,10 +56,11 @@ std::optional<Ticket> Ticket::parse(std::string_view text) {
   constexpr std::size_t kDash = 2 * kSecretBytes;
   if (text.size() <= kDash + 1 || text[kDash] != '-') return std::nullopt;
   Ticket ticket;
-  for (std::size_t i = 0; i < kDash; i += 2) {
-    const std::size_t high = kDigits.find(text[i]), low = kDigits.find(text[i + 1]);
-    if (high == std::string_view::npos || low == std::string_view::npos) return std::nullopt;
-    ticket.secret += static_cast<char>(high << 4 | low);
+  ticket.secret.resize(kSecretBytes);
+  for (std::size_t i = 0; i < kSecretBytes; ++i) {
+    const int high = digit_value(text[2 * i]), low = digit_value(text[(2 * i) + 1]);
+    if (high < 0 || low < 0) return std::nullopt;
+    ticket.secret[i] = static_cast<char>((high * 16) + low);
   }
   const auto since = to_number<std::uint64_t>(text.substr(kDash + 1));
   if (!since) return std::nullopt;
