@@ -48,6 +48,8 @@ constexpr std::string_view kNoReplay = "the database was replaced after the toke
 constexpr std::string_view kNoReplayInOtherEdition =
     "the edition of the database changed after the token was issued; nothing was executed";
 
+constexpr std::size_t kUsualTailBytes = 512;  // of a response to a driver, after its results
+
 // What the client has chosen so that it can recover from a lost response.
 struct Recovery {
   std::optional<command::Ticket> transaction;
@@ -367,6 +369,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     Rope body;
     body.append(R"({"results":[)");
     std::string statements;
+    statements.reserve(kUsualTailBytes);
     for (std::size_t i = 0; i < report_.outcomes.size(); ++i) {
       const session::Outcome& outcome = report_.outcomes[i];
       const bool added = script_.origins[i].text < 0;
