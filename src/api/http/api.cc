@@ -302,13 +302,12 @@ bool Api::permitted(const auth::Caller& caller, const Route& route) {
 }
 
 // nullopt: a hash has to be computed, which is not for a net thread.
-std::optional<bool> Api::permitted_now(const Call& call, const Route& route) const {
+std::optional<bool> Api::permitted_now(Call& call, const Route& route) const {
   if (options_.authority == nullptr || permitted(options_.authority->anybody(), route)) return true;
-  const std::optional<auth::Caller> caller = options_.authority->identify(call.credentials.username,
-                                                                          call.credentials.password);
-  if (!caller) return std::nullopt;
-  log::audit_login({caller->name(), caller->token_id(), call.credentials.address});
-  return permitted(*caller, route);
+  call.caller = options_.authority->identify(call.credentials.username, call.credentials.password);
+  if (!call.caller) return std::nullopt;
+  log::audit_login({call.caller->name(), call.caller->token_id(), call.credentials.address});
+  return permitted(*call.caller, route);
 }
 
 // `done` is called on the net thread, unless the request was answered with "busy".
@@ -327,7 +326,8 @@ void Api::identify(Call& call, const std::function<void(Call&, const May&)>& don
   if (authority == nullptr) return done(call, [](std::string_view) { return true; });
   const auto may = [](const auth::Caller& who) { return [&who](std::string_view name) { return who.may(name); }; };
   const Credentials& given = call.credentials;
-  if (const std::optional<auth::Caller> who = authority->identify(given.username, given.password))
+  // A copy, because `done` may move from the call.
+  if (const auto who = call.caller ? call.caller : authority->identify(given.username, given.password))
     return done(call, may(*who));
   authority->identify(given.username, given.password, [=](const Result<auth::Caller>& caller) {
     const auth::Caller who = caller ? *caller : authority->anybody();  // too many wait
@@ -606,6 +606,7 @@ std::shared_ptr<BodySink> Api::open(const std::shared_ptr<Exchange>& exchange) {
 void Api::run(const Route& route, Call& call) {
   constexpr std::size_t kLargeBody = 256U << 10;
   const bool is_large = call.exchange->request.body.size() >= kLargeBody;
+  if (is_large) call.caller.reset();  // the users can change while it waits for a worker
   if (is_large && route.traits.any_thread && !call.target.parameters.queue &&
       workers_.post([this, &route, call]() mutable { run_here(route, call); }))
     return;

@@ -137,7 +137,7 @@ class Api final : public Service {
   EndpointStats& stats_of(const Entry* entry, const Parameters& parameters) const;
   const Route* locate(const std::shared_ptr<Exchange>& exchange, Call& call);
   static bool permitted(const auth::Caller& caller, const Route& route);
-  std::optional<bool> permitted_now(const Call& call, const Route& route) const;
+  std::optional<bool> permitted_now(Call& call, const Route& route) const;
   using Identified = std::function<void(bool may)>;
   void permitted_later(const Call& call, const Route& route, Identified done);
   void note_credentials(Call& call) const;

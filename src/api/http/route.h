@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "auth/authority.h"
 #include "http/backend.h"
 #include "http/body_parser.h"
 #include "http/request_target.h"
@@ -25,6 +26,7 @@ struct Call {
   Credentials credentials;               // none where nobody has to log in
   std::optional<SessionCookie> session;  // the credentials are its own
   Packing packing = Packing::None;       // how the body has to be parsed to fit into memory
+  std::optional<auth::Caller> caller = std::nullopt;  // of the credentials, if the checks have identified them
 };
 
 // Called on a net thread, which it must not block. It answers exactly once, from any thread.
