@@ -199,8 +199,11 @@ std::string Api::headers_for(const Exchange& exchange, std::string_view type, st
   std::string out;
   const std::string_view cross_origin = exchange.cross_origin.empty() ? cross_origin_ : exchange.cross_origin;
   out.reserve(version_header_.size() + cross_origin.size() + challenge_.size() + type.size() + extra.size());
-  out.append(version_header_).append(cross_origin);
-  if (!exchange.request.by_console) out += challenge_;
+  out += version_header_;
+  if (!exchange.request.owns_connection) {  // a browser cannot send that header, and a driver reads none of these
+    out += cross_origin;
+    if (!exchange.request.by_console) out += challenge_;
+  }
   return out.append(type).append(extra);
 }
 
@@ -214,6 +217,7 @@ void Api::respond(Exchange& exchange, int status, std::string_view type, std::st
                   std::string_view extra) const {
   if (exchange.stats != nullptr) exchange.stats->answered(status, clock_.now() - exchange.begun);
   std::string headers = headers_for(exchange, type, extra);
+  if (status == 401 && exchange.request.owns_connection) headers += challenge_;
   if (status == 401 || status == 403) headers += note_refusal(exchange);
   if (status >= 400 && exchange.effect) headers += effect_headers(*exchange.effect);
   exchange.respond({.status = status, .headers = std::move(headers), .body = std::move(body)});

@@ -123,6 +123,23 @@ TEST_F(SessionTest, OnlyBrowsersThatMayAskForAPasswordAreToldTo) {
   EXPECT_FALSE(challenged());
 }
 
+TEST_F(SessionTest, DriversGetNoHeadersForBrowsers) {
+  const auto has = [&](std::string_view name) { return headers_.find(name) != std::string::npos; };
+  const auto as_driver = [&](const char* authorization) {
+    return ask("GET", [&](Request& request) {
+      request.cookies.clear();
+      request.authorization = authorization;
+      request.owns_connection = true;
+    });
+  };
+  EXPECT_EQ(as_driver("Basic YW5uOmE="), 200);
+  EXPECT_TRUE(has("X-Rqlite-Version"));
+  EXPECT_FALSE(has("Access-Control"));
+  EXPECT_FALSE(has("Www-Authenticate"));
+  EXPECT_EQ(as_driver("Basic YW5uOmI="), 401);
+  EXPECT_TRUE(has("Www-Authenticate"));
+}
+
 TEST_F(SessionTest, AReadOnlyConsoleChangesNothing) {
   api_->keep_console_read_only();
   const auto with_token = [&](Request& request) { request.csrf_token = csrf_token(cookie_); };
