@@ -52,8 +52,9 @@ def is_of_log(path: str) -> bool:
 
 
 def is_late(path: str) -> bool:
-    """A node creates these permanent files when it first needs them."""
-    return os.path.basename(path) in ("retractions", "token-uses")
+    """A node creates these permanent files when it first needs them. The activity record has one for each hour."""
+    folder, name = os.path.split(path)
+    return name in ("retractions", "token-uses") or os.path.basename(folder) == "activity"
 
 
 def files(node: Node) -> set[str]:
