@@ -15,7 +15,7 @@ SEARCH_TERMS = {
     "docs/develop/cdc.md": ["change data capture", "webhook", "at-least-once"],
     "docs/reference/concurrent-transactions.md": ["BEGIN CONCURRENT", "optimistic", "conflict", "SQLITE_BUSY_SNAPSHOT"],
     "docs/develop/databases.md": ["multiple databases", "tenant", "quota", "placement", "sharding", "namespace"],
-    "docs/guarantees.md": ["consistency", "isolation", "atomic"],
+    "docs/guarantees.md": ["consistency", "isolation", "atomic", "quorum", "high availability"],
     "docs/operate/load-balancing.md": ["load balancer", "health check"],
     "docs/operate/performance.md": ["latency", "throughput", "benchmark"],
     "docs/operate/point-in-time-recovery.md": [
@@ -27,7 +27,6 @@ SEARCH_TERMS = {
     ],
     "docs/develop/read-consistency.md": ["consistency"],
     "docs/operate/recovery.md": ["disaster recovery", "quorum", "corruption"],
-    "docs/replication.md": ["quorum", "high availability"],
     "docs/develop/transactions.md": ["isolation", "atomic"],
     "docs/operate/troubleshooting.md": ["troubleshooting", "corruption"],
     "docs/operate/upgrading.md": ["rolling upgrade"],
