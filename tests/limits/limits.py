@@ -131,7 +131,7 @@ CLAIMS = {
         "Authenticated connections": [clients.client_connections],
         "Inactivity": [libsql.silent_web_sockets],
     },
-    "docs/develop/idempotent-writes.md": {"A response above": [writes.stored_responses]},
+    "docs/develop/http.md": {"A response above": [writes.stored_responses]},
     "docs/develop/sql.md": {"A vector is a BLOB": [writes.vector_dimensions]},
     "docs/operate/users.md": {"A user can have": [databases.tokens_of_a_user]},
 }
