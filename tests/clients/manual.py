@@ -6,12 +6,12 @@ from pathlib import Path
 from typing import Any
 
 TOP = Path(__file__).resolve().parents[2]
-PAGES = ("docs/reference/concurrent-transactions.md", "examples/retry/README.md")
+RETRY_EXAMPLES = TOP / "examples/retry/README.md"
 
 
 def example(heading: str) -> str:
     """The first code block after the heading."""
-    _, section = "".join((TOP / page).read_text(encoding="utf-8") for page in PAGES).split(f"\n### {heading}\n")
+    _, section = RETRY_EXAMPLES.read_text(encoding="utf-8").split(f"\n### {heading}\n")
     return str(re.findall(r"^```\w+\n(.*?)^```$", section, re.M | re.S)[0])
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""SQL sessions (docs/develop/sessions.md) under what plain SQLite does not have: failovers, timeouts and rolling
+"""SQL sessions (docs/develop/transactions.md) under what plain SQLite does not have: failovers, timeouts and rolling
 upgrades. tests/oracle compares their results with SQLite.
 
 RQ_SEED and RQ_FAILOVERS vary the random test.

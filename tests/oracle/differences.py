@@ -1,5 +1,5 @@
 """The intended differences from SQLite: the only cases that the oracle leaves out.
-docs/develop/sessions.md has the same list.
+docs/develop/transactions.md has the same list.
 
 Each has a test of a statement and its result on SQLite. A step that meets one is removed from its program.
 """
@@ -9,7 +9,7 @@ import re
 
 from program import ATOMIC
 
-MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/develop/sessions.md")
+MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/develop/transactions.md")
 
 
 def contends(program, step, statement, result):
@@ -86,8 +86,8 @@ def not_removed(program, step, statement, result):
 
 
 DIFFERENCES = {
-    "A write [waits for the write lock](transactions.md) where SQLite would fail with `SQLITE_BUSY`, and may succeed "
-    "after other transactions have committed. A transaction that is sent complete waits before its "
+    "A write [waits for the write lock](#locking-and-concurrency) where SQLite would fail with `SQLITE_BUSY`, and may "
+    "succeed after other transactions have committed. A transaction that is sent complete waits before its "
     "first statement.": contends,
     "A statement is classified as a write by its SQL text. A write that does not compile or changes nothing still "
     "waits for the lock, and so does an unknown PRAGMA. A read-only session rejects all of these with "
@@ -131,5 +131,5 @@ def in_manual():
 
 if __name__ == "__main__":
     for listed, intended in zip(in_manual(), DIFFERENCES, strict=True):
-        assert listed == intended, f"docs/develop/sessions.md has\n  {listed}\nand differences.py has\n  {intended}"
+        assert listed == intended, f"docs/develop/transactions.md has\n  {listed}\nand differences.py has\n  {intended}"
     print(f"differences: {len(DIFFERENCES)} passed, 0 failed")

@@ -11,7 +11,7 @@ export interface Config {
 
 /** How integers are returned. Beyond 2^53, the default "number" throws a RangeError, and "auto" returns a bigint. */
 export type IntMode = "number" | "bigint" | "string" | "auto";
-/** "write" takes the write lock at BEGIN, and "read" is a snapshot. See docs/reference/transactions.md for all. */
+/** "write" takes the write lock at BEGIN, and "read" is a snapshot. See docs/develop/transactions.md for all. */
 export type TransactionMode = "write" | "read" | "deferred" | "concurrent" | "read_committed";
 
 /** A value in a result. */

@@ -213,7 +213,7 @@ class DatabaseCheck {
     if (group_.leading == nullptr || group_.leading->row_lock_obstacle().empty()) return;
     add(Level::Warning, "row_locks_unused",
         "row_locks is on, but write transactions run one at a time because of " + group_.leading->row_lock_obstacle(),
-        R"(see "What stays serial" in docs/reference/row-locks.md; to keep the schema, run `PRAGMA row_locks=OFF`)");
+        R"(see "What stays serial" in docs/reference/locking.md; to keep the schema, run `PRAGMA row_locks=OFF`)");
   }
 
   void check_jobs(const Copy& copy) {

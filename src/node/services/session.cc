@@ -1,5 +1,5 @@
-// POST /db/session: a SQL session in the JSON of the HTTP API (docs/develop/sessions.md). The shell and the console use
-// it.
+// POST /db/session: a SQL session in the JSON of the HTTP API (docs/develop/transactions.md). The shell and the console
+// use it.
 // The client holds the session's state in a token, so the node keeps nothing between requests.
 #include "services/services.h"
 #include "session/session.h"

@@ -1,4 +1,5 @@
-// Session: runs a client's statements as one SQLite connection would, whatever the protocol (docs/develop/sessions.md).
+// Session: runs a client's statements as one SQLite connection would, whatever the protocol
+// (docs/develop/transactions.md).
 //
 // It turns statements into requests to the node (plan.h) and keeps the connection's State up to date with the replies.
 //

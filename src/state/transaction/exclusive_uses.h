@@ -1,5 +1,5 @@
 // ExclusiveUses: counts the requests for the exclusive lock of a database with row locks, and knows those in progress
-// (docs/reference/row-locks.md#what-stays-serial).
+// (docs/reference/locking.md#what-stays-serial).
 //
 // Threads: any. Crash behavior: it stores nothing.
 #pragma once
