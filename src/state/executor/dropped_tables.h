@@ -1,4 +1,4 @@
-// Checks the foreign keys that reference a dropped table, in edition 2 (docs/reference/editions.md#dropping-a-table).
+// Checks the foreign keys that reference a dropped table, in edition 2 (docs/develop/sql.md#table-rebuilds).
 //
 // There, DROP TABLE neither runs the actions of these keys nor counts their violations, so that a migration can replace
 // the table. Its commit fails unless the replacement has every referenced row. For edition 1, see rebuild.h.
