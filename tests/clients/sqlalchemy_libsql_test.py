@@ -41,7 +41,7 @@ def nested_transactions(address):
     Base.metadata.create_all(e)
     with Session(e) as session:  # the driver sends no BEGIN before a SAVEPOINT, and closes its stream after it
         raises(Exception, lambda: session.begin_nested().session.connection(), "send BEGIN first")
-    # As in docs/reference/libsql-frameworks.md.
+    # As in docs/develop/libsql.md.
     event.listen(e, "begin", lambda connection: connection.exec_driver_sql("BEGIN"))
     with Session(e) as session, session.begin():
         with session.begin_nested():

@@ -449,7 +449,7 @@ def test_starts_that_are_refused():
 
 def test_the_web_hook_of_the_manual():
     """It checks the signature, and prints what is new."""
-    with open(os.path.join(os.path.dirname(__file__), "../../docs/develop/cdc.md"), encoding="utf-8") as file:
+    with open(os.path.join(os.path.dirname(__file__), "../../docs/develop/changes.md"), encoding="utf-8") as file:
         program = re.search(r"```python\n(.*?)```", file.read(), re.S).group(1)
     port = free_port()
     with Cluster(1) as c, open(c.base + "/printed", "wb") as out:

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A consumer that follows the manual equals the database.
 
-The programs of docs/develop/cdc.md and docs/develop/changes.md are extracted from the pages and run against a
+The programs of docs/develop/changes.md are extracted from the page and run against a
 cluster. After each random step (writes, DDL, a load, a restore into a new cluster, a failover, a receiver that
 misbehaves in a new way) their copies are compared with the database file, as plain SQLite reads it.
 
@@ -51,7 +51,7 @@ def run_in_thread(source):
 
 
 class Webhook:
-    """The consumer of docs/develop/cdc.md, behind a proxy that misbehaves in the way that `mode` names."""
+    """The consumer of docs/develop/changes.md, behind a proxy that misbehaves in the way that `mode` names."""
 
     def __init__(self, seed):
         self.random, self.lock = random.Random(seed), threading.Lock()
@@ -59,11 +59,11 @@ class Webhook:
         self.quiet_until = {}  # by node, after Retry-After
         self.requests, self.accepted_parts, self.histories, self.resets = 0, 0, set(), 0
         self.inner_port, port = free_port(), free_port()
-        source = program("docs/develop/cdc.md", "class Copy")
+        source = program("docs/develop/changes.md", "class Copy")
         self.variables = run_in_thread(source.replace("8000", str(self.inner_port)))
-        wait_for(lambda: "Copy" in self.variables, "the consumer of docs/develop/cdc.md")
+        wait_for(lambda: "Copy" in self.variables, "the consumer of docs/develop/changes.md")
         self.variables["Copy"].log_message = lambda *_: None
-        wait_for(lambda: self.forward(b'{"payload":[]}'), "the consumer of docs/develop/cdc.md to listen")
+        wait_for(lambda: self.forward(b'{"payload":[]}'), "the consumer of docs/develop/changes.md to listen")
         self.url = f"http://127.0.0.1:{port}/hooks/old"
         handler = type("Handler", (http.server.BaseHTTPRequestHandler,), {"do_POST": lambda h: self.serve(h)})
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", port), handler)

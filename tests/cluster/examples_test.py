@@ -89,7 +89,7 @@ def test_the_webhook_acknowledges_only_what_it_processes():
         except urllib.error.HTTPError as error:
             return error.code
 
-    source = program("docs/develop/cdc.md", "class Hook").replace("8000", str(port))
+    source = program("docs/develop/changes.md", "class Hook").replace("8000", str(port))
     with subprocess.Popen([sys.executable, "-c", source], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as hook:
         try:
             assert wait_for(lambda: send(0, b"another key"), "the webhook") == 401

@@ -12,7 +12,7 @@ DOCS = TOP / "docs"
 SEARCH_TERMS = {
     "docs/develop/http.md": ["CORS"],
     "docs/operate/backup.md": ["retention"],
-    "docs/develop/cdc.md": ["change data capture", "webhook", "at-least-once"],
+    "docs/develop/changes.md": ["change data capture", "webhook", "at-least-once"],
     "docs/reference/locking.md": ["BEGIN CONCURRENT", "optimistic", "conflict", "SQLITE_BUSY_SNAPSHOT"],
     "docs/develop/databases.md": ["multiple databases", "tenant", "quota", "placement", "sharding", "namespace"],
     "docs/guarantees.md": ["consistency", "isolation", "atomic", "quorum", "high availability"],

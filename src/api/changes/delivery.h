@@ -1,5 +1,5 @@
 // Delivery: what was committed, out of the journal to a Sink, in order, by the leader of the moment
-// (docs/develop/cdc.md).
+// (docs/develop/changes.md).
 //
 // The position (all up to this index is delivered) is in the log, so all members know it. Who becomes leader goes on
 // from there: what the one before had delivered since the position was noted comes again, nothing is left out.

@@ -58,7 +58,7 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //   3: changes can be captured (pb::Proposal.journal); requests with pb::Request.once are done once.
 //   4: transactions over several requests (pb::Request.unit).
 //   5: the journal omits shadow tables and lists the tables that DDL changed (capture.h); pb::JournalMark.split; a
-//      cluster that is bootstrapped at this level has a `history` from the start (docs/develop/cdc.md).
+//      cluster that is bootstrapped at this level has a `history` from the start (docs/develop/changes.md).
 //   6: pb::Request.session; the functions and statements of docs/develop/sql.md; functions may run SQL; entries can be
 // held,
 //      and their statements stopped (raft/supervisor.h); the memory for compiling a statement is limited.
