@@ -22,7 +22,7 @@ install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs DESTINATION ${doc_dir})
 # Ours, and of all that is linked in.
 install(FILES ${CMAKE_BINARY_DIR}/generated/licenses.txt DESTINATION ${doc_dir} RENAME copyright)
 install(FILES ${CMAKE_BINARY_DIR}/generated/sbom.cdx.json DESTINATION ${doc_dir})
-foreach(example compose nginx proxies three-nodes kubernetes monitoring clients retry)
+foreach(example compose nginx proxies three-nodes kubernetes monitoring clients retry postgresql)
   file(GLOB files CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/examples/${example}/*)
   set(scripts ${files})
   list(FILTER scripts INCLUDE REGEX "\\.sh$")

@@ -54,7 +54,7 @@ def block(page, language):
 
 def run(node, commands):
     folder = os.path.dirname(node.dir)
-    Path(folder, "return.sql").write_text(block("migrate/back-to-postgresql.md", "sql"))
+    Path(folder, "return.sql").write_text((TOP / "examples/postgresql/return.sql").read_text())
     return subprocess.run(["sh", "-c", commands], cwd=folder, env=postgresql(), capture_output=True, text=True)
 
 

@@ -1,6 +1,6 @@
 """What the Django and SQLAlchemy dialects share for the option compatibility=postgresql. Pure.
 
-With it, what an ORM generates has PostgreSQL's meaning, or raises an error (docs/migrate/postgresql-compatibility.md).
+With it, what an ORM generates has PostgreSQL's meaning, or raises an error (docs/migrate/postgresql.md).
 """
 
 import re
