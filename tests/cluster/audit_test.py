@@ -1,4 +1,4 @@
-"""The audit log (docs/reference/audit.md) names the user and the client's address, whichever node is asked."""
+"""The audit log (docs/operate/security.md) names the user and the client's address, whichever node is asked."""
 
 import base64
 import http.client

@@ -303,7 +303,7 @@ def test_doctor_warns_of_an_open_node():
 
 def test_the_certificates_of_the_manual_pass_strict_verification():
     with folder() as (base, _):
-        blocks = re.findall(r"```sh\n(.*?)```", (TOP / "docs/reference/setup.md").read_text(), re.DOTALL)
+        blocks = re.findall(r"```sh\n(.*?)```", (TOP / "docs/operate/security.md").read_text(), re.DOTALL)
         script = re.sub(r"(?m)^curl .*", "", "".join(block for block in blocks if "openssl req" in block))
         subprocess.run(["sh", "-ec", script], cwd=base, check=True, capture_output=True)
         example = ["sh", TOP / "examples/three-nodes/make-certificates.sh", "example", "localhost"]

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Password rotation as docs/operate/security.md describes it: no request fails, and the old password ends with its
+"""Password rotation as docs/reference/files.md describes it: no request fails, and the old password ends with its
 removal.
 
 usage: rotation_test.py [name...]

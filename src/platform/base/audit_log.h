@@ -1,4 +1,4 @@
-// The audit log: log lines of the component `audit`, which say who did what from where (docs/reference/audit.md).
+// The audit log: log lines of the component `audit`, which say who did what from where (docs/operate/security.md).
 //
 // Clients can cause logins, denials and downloads at any rate, so AuditLimits bounds their lines. Each user has a limit
 // of its own for each kind, so that a flood hides nothing of other users or kinds. Changes are never omitted.
