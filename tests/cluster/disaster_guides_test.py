@@ -54,7 +54,7 @@ def test_quorum_loss_is_reported_until_the_machines_are_replaced():
         follow(cluster, "operate/monitoring.md", "Monitor without Prometheus", status=1)
         wait_healthy(cluster.start().nodes)
         follow(cluster, "operate/monitoring.md", "Monitor without Prometheus")
-        assert "n3" in follow(cluster, "operate/monitoring.md", "Check the cluster")
+        assert "n3" in follow(cluster, "operate/cluster.md", "Check the cluster")
         assert "rqlite_raft_has_leader 1" in node.login("prometheus").request("GET", "/metrics")[1]
 
 

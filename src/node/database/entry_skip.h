@@ -1,6 +1,6 @@
 // EntrySkip: an entry of the log that can't be applied or never ends, and that the operator wants skipped:
-// `rqlited recover -skip` (docs/operate/long-writes.md). The node on which it was run asks the leader, which puts its
-// decision into the log.
+// `rqlited recover -skip` (docs/operate/troubleshooting.md). The node on which it was run asks the leader, which puts
+// its decision into the log.
 //
 // Threads: look() on the cluster thread, until this node has passed the entry.
 #pragma once
