@@ -1,4 +1,4 @@
-// Signals of the process (docs/reference/process.md#signals): SIGINT and SIGTERM stop it gracefully, SIGHUP reloads,
+// Signals of the process (docs/reference/commands.md#signals): SIGINT and SIGTERM stop it gracefully, SIGHUP reloads,
 // SIGQUIT prints the stack of every thread and ends it with code 2; SIGPIPE, SIGUSR1 and SIGUSR2 have no effect.
 #pragma once
 

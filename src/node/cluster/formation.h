@@ -1,5 +1,5 @@
 // Formation: how a node that starts empty finds others, and founds a cluster with them or joins the one that is there
-// (-bootstrap-expect; docs/reference/process.md#forming-a-cluster). The rules are founding_rules.h; this is what they
+// (-bootstrap-expect; docs/reference/commands.md#forming-a-cluster). The rules are founding_rules.h; this is what they
 // need of the world: addresses, calls between nodes, the promise on disk, the log.
 //
 // Where the other nodes are says a discovery::Names: -join, or names in DNS. It is asked once a second.

@@ -1,4 +1,4 @@
-// Log lines on stderr: "[component] YYYY/MM/DD HH:MM:SS text" (docs/reference/process.md#logs),
+// Log lines on stderr: "[component] YYYY/MM/DD HH:MM:SS text" (docs/reference/commands.md#logs),
 // or JSON objects, one a line:
 // {"time":"2026-01-31T12:00:00.123Z","level":"info","component":"store","msg":"..."}.
 // Lines of the component `raft` carry their level after the time ("[WARN]  ") and have a minimum level of their own.

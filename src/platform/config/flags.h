@@ -1,5 +1,5 @@
 // A node's settings, from the command line, the environment and a configuration file (docs/reference/configuration.md).
-// Validation has rqlite v10's order and messages (docs/reference/process.md#refused-flags).
+// Validation has rqlite v10's order and messages (docs/reference/commands.md#refused-flags).
 #pragma once
 
 #include <functional>

@@ -1,4 +1,4 @@
-// The checks of a command line, in rqlite v10's order and with its texts (docs/reference/process.md#refused-flags).
+// The checks of a command line, in rqlite v10's order and with its texts (docs/reference/commands.md#refused-flags).
 // Pure but for access(): it looks whether the files that are named can be read.
 #pragma once
 
