@@ -12,7 +12,7 @@ function(rq_test)
 endfunction()
 
 # rq_basic(test... [PROGRAMS target...]): adds tests to the first tier, which builds only the programs named here. Call it
-# after setting their other labels. CONTRIBUTING.md says what such a test may use.
+# after setting their other labels. tests/README.md says what such a test may use.
 add_custom_target(basic_programs)
 function(rq_basic)
   cmake_parse_arguments(A "" "" PROGRAMS ${ARGN})
