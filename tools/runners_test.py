@@ -189,6 +189,19 @@ class ReleaseCheckTest(Base):
         self.assertRaisesRegex(ValueError, "no file matches moved", digest, ["moved"])
 
 
+class HelpTest(unittest.TestCase):
+    def test_it_lists_and_explains_every_command(self):
+        def help_of(*command):
+            return subprocess.run([f"{TOP}/dev", "help", *command], capture_output=True, text=True, check=True).stdout
+
+        cases = re.findall(r"^  ([a-z0-9 |-]+)\) +#", Path(TOP, "dev").read_text(), re.M)
+        listed = re.findall(r"^  (\S+(?:, \S+)?)  ", help_of(), re.M)
+        commands = sorted(name for case in cases for name in case.split(" | "))
+        self.assertEqual(sorted(name for line in listed for name in line.split(", ")), commands)
+        for command in commands:
+            self.assertIn(command, help_of(command))
+
+
 class RegressionSeedsTest(unittest.TestCase):
     def test_each_bug_of_the_product_names_an_existing_unit_test(self):
         sources = "".join(path.read_text() for path in TOP.glob("src/*/*/*_test.cc"))
