@@ -55,7 +55,7 @@ const std::vector<Session::Command>& Session::commands() {
        "[none|weak|linearizable|strong]",
        "Show or set read consistency level",
        &Session::run_consistency,
-       {"auto", "none", "weak", "linearizable", "strong"}},
+       {"auto", "none", "weak", "lease", "linearizable", "strong"}},
       {".create",
        "NAME [--max-bytes SIZE] [--replicas N] [--nodes ID,ID...] [--foreign-keys on|off]",
        "Create a database",
@@ -317,7 +317,7 @@ void Session::run_exit(const std::string&) { done_ = true; }
 void Session::run_consistency(const std::string& argument) {
   if (argument.empty()) return print(settings_.consistency + "\n");
   if (argument != "auto" && argument != "none" && argument != "weak" && argument != "linearizable" &&
-      argument != "strong")
+      argument != "strong" && argument != "lease")
     return error("invalid consistency '" + argument + "'. Use 'auto', 'none', 'weak', 'linearizable', or 'strong'");
   settings_.consistency = argument;
   settings_.consistency_given = true;
