@@ -42,6 +42,8 @@ final class Response implements AutoCloseable {
     private byte[] line;
     private int lineBegin;
     private int lineEnd;
+    /** The carriage returns in that line. */
+    private int returns;
 
     interface Source {
         /** As {@link Link#read}. */
@@ -183,6 +185,7 @@ final class Response implements AutoCloseable {
 
     /** Returns false if the line is empty. The line is valid until the next read. */
     private boolean readLine() throws IOException {
+        returns = 0;
         if (!readPartOfLine()) {
             ByteArrayOutputStream parts = new ByteArrayOutputStream();
             do {
@@ -193,11 +196,10 @@ final class Response implements AutoCloseable {
             lineBegin = 0;
             lineEnd = line.length;
         }
-        lineEnd -= lineEnd > lineBegin && line[lineEnd - 1] == '\r' ? 1 : 0;
-        for (int i = lineBegin; i < lineEnd; i++) {
-            if (line[i] == '\r') {
-                throw new ProtocolException("the response has a carriage return within a line");
-            }
+        boolean hasReturn = lineEnd > lineBegin && line[lineEnd - 1] == '\r';
+        lineEnd -= hasReturn ? 1 : 0;
+        if (returns > (hasReturn ? 1 : 0)) {
+            throw new ProtocolException("the response has a carriage return within a line");
         }
         return lineEnd > lineBegin;
     }
@@ -208,8 +210,13 @@ final class Response implements AutoCloseable {
         int end = bytes.position();
         line = bytes.array();
         lineBegin = end;
-        while (end < bytes.limit() && line[end] != '\n') {
-            end++;
+        for (int limit = bytes.limit(); end < limit; end++) {
+            if (line[end] <= '\r') {
+                if (line[end] == '\n') {
+                    break;
+                }
+                returns += line[end] == '\r' ? 1 : 0;
+            }
         }
         lineEnd = end;
         bytes.position(Math.min(end + 1, bytes.limit()));

@@ -38,6 +38,9 @@ final class Session {
     /** Of the latest response. */
     private long term;
     /** It begins at random, so that it also differs from those of other sessions. */
+    /** With the count, it makes idempotency keys. SecureRandom is too slow for each statement. */
+    private final String keyPrefix = Transaction.randomId();
+    private long keyCount;
     private long requestNumber = Long.parseLong(Transaction.randomId().substring(0, 12), 16);
     private UnsettledWrite unsettled;
 
@@ -200,7 +203,7 @@ final class Session {
 
     /** Null: it had no effect, because its response is too large to be stored with its key. */
     private Reply autocommit(Deadline deadline, Sql sql, String body) throws Failure {
-        String key = Transaction.randomId();
+        String key = keyPrefix + ++keyCount;
         boolean inDoubt = false;
         boolean wasRenewed = false;
         Reply reply = null;
