@@ -53,6 +53,7 @@ class Work(NamedTuple):
 WORKS = {
     "row": Work("read one row", 1, 0),
     "rows": Work("read 1,000 rows", 1000, 0),
+    "names": Work("read 1,000 rows without positions", 1000, 0),  # only in TypeScript
     "transaction": Work("a transaction that reads, updates and inserts", 1, 1),
     "batch": Work("100 INSERTs in a transaction", 0, 100),
 }
@@ -174,4 +175,5 @@ STATEMENTS = [
     for language in LANGUAGES
     for tls in (False, True)
     for work in WORKS
+    if work != "names" or language == "typescript"
 ]

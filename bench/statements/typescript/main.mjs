@@ -22,6 +22,7 @@ function worksOf({ execute, inTransaction, insert }) {
   return {
     row: async (key) => sumOf(await execute(ROW, [key])),
     rows: async (key) => sumOf(await execute(ROWS, [key, key + 1000])),
+    names: async (key) => sumOf(await execute(ROWS, [key, key + 1000], false)),
     transaction: (key) =>
       inTransaction(async (inside) => {
         const sum = sumOf(await inside(ROW, [key]));
@@ -38,7 +39,7 @@ function worksOf({ execute, inTransaction, insert }) {
 
 function onRqlite(client) {
   return worksOf({
-    execute: (sql, args) => client.execute(sql, args),
+    execute: (sql, args, positions) => client.execute({ sql, args, positions }),
     inTransaction: (work) => client.runTransaction((tx) => work((sql, args) => tx.execute(sql, args))),
     insert: (rows) => client.batch(rows.map((args) => ({ sql: INSERT, args }))),
   });

@@ -20,8 +20,13 @@ export type Value = null | string | number | bigint | ArrayBuffer;
 export type InValue = Value | boolean | Uint8Array | Date;
 /** An array for `?`, or an object for named parameters such as `:id`. */
 export type InArgs = InValue[] | Record<string, InValue>;
-/** SQL and its arguments. The signal ends the statement as `statement_timeout` does. */
-export type InStatement = string | { sql: string; args?: InArgs | undefined; signal?: AbortSignal | undefined };
+/**
+ * SQL and its arguments. The signal ends the statement as `statement_timeout` does. With `positions: false`, the rows of
+ * `execute()` and `iterate()` have only the names of their columns, and are several times faster to create.
+ */
+export type InStatement =
+  | string
+  | { sql: string; args?: InArgs | undefined; signal?: AbortSignal | undefined; positions?: boolean | undefined };
 export type BatchStatement = InStatement | [string, InArgs?];
 
 /** Values by position and by column name. Only the names are enumerable. */

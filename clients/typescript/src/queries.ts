@@ -21,7 +21,7 @@ export abstract class Queries {
 
   async execute(statement: InStatement, args?: InArgs): Promise<ResultSet> {
     const [outcome] = await this.#run(bind(statement, args));
-    return resultSetOf(outcome, this.intMode);
+    return resultSetOf(outcome, this.intMode, wantsPositions(statement));
   }
 
   async executeMultiple(sql: string): Promise<void> {
@@ -33,7 +33,7 @@ export abstract class Queries {
     try {
       const [outcome] = await this.#run(bind(statement, args), spool);
       let count = 0;
-      for (const row of rowsOf(outcome, this.intMode)) {
+      for (const row of rowsOf(outcome, this.intMode, wantsPositions(statement))) {
         yield row;
         if (++count % ROWS_PER_TURN === 0) await yieldToEventLoop();
       }
@@ -45,6 +45,10 @@ export abstract class Queries {
   #run(statements: Bound[], into?: Spool): Promise<Outcome[]> {
     return this.withSession(statements, (session) => runAll(session, statements, into));
   }
+}
+
+function wantsPositions(statement: InStatement): boolean {
+  return typeof statement === "string" || statement.positions !== false;
 }
 
 /** Returns a result for each element: that of its last statement. */

@@ -14,12 +14,13 @@ export interface Outcome {
 }
 
 const TO_JSON = { value: toJSON };
+const TO_JSON_BY_NAME = { value: toJSONByName };
 
 /** There is no outcome if the SQL was empty. */
-export function resultSetOf(outcome: Outcome | undefined, intMode: IntMode): ResultSet {
+export function resultSetOf(outcome: Outcome | undefined, intMode: IntMode, hasPositions = true): ResultSet {
   const result = outcome?.result ?? {};
   const columns = result.columns ?? [];
-  const reader = new RowReader(columns, intMode);
+  const reader = new RowReader(columns, intMode, hasPositions);
   const rows: Row[] = [];
   const json = jsonOfRows(outcome);
   if (json) for (let more = json.enterArray(); more; more = json.nextElement()) rows.push(reader.read(json));
@@ -35,11 +36,11 @@ export function resultSetOf(outcome: Outcome | undefined, intMode: IntMode): Res
   } else {
     (fields as { lastInsertRowid?: undefined }).lastInsertRowid = undefined;
   }
-  return Object.defineProperty(fields, "toJSON", TO_JSON) as ResultSet;
+  return Object.defineProperty(fields, "toJSON", hasPositions ? TO_JSON : TO_JSON_BY_NAME) as ResultSet;
 }
 
-export function rowsOf(outcome: Outcome | undefined, intMode: IntMode): Iterable<Row> {
-  const reader = new RowReader(outcome?.result.columns ?? [], intMode);
+export function rowsOf(outcome: Outcome | undefined, intMode: IntMode, hasPositions = true): Iterable<Row> {
+  const reader = new RowReader(outcome?.result.columns ?? [], intMode, hasPositions);
   const json = jsonOfRows(outcome);
   return json?.elements(() => reader.read(json)) ?? [];
 }
@@ -58,6 +59,11 @@ function readInsertId(result: Result): bigint | undefined {
 function toJSON(this: ResultSet): unknown {
   const rows = this.rows.map((row) => Array.from(row, jsonValue));
   return { ...this, rows, lastInsertRowid: jsonValue(this.lastInsertRowid ?? null) };
+}
+
+function toJSONByName(this: ResultSet): unknown {
+  const rows = this.rows.map((row) => this.columns.map((name) => row[name]) as unknown as Row);
+  return toJSON.call({ ...this, rows });
 }
 
 function jsonValue(value: Value): unknown {

@@ -25,9 +25,11 @@ export class RowReader {
   constructor(
     names: string[],
     private readonly intMode: IntMode,
+    private readonly hasPositions: boolean,
   ) {
+    // As in @libsql/client, a position or "length" hides a column of that name, and so does an earlier column.
     this.#columns = names.map((name, i) => ({
-      name: isHidden(names, name, i) ? undefined : name,
+      name: (hasPositions && Object.hasOwn(names, name)) || names.indexOf(name) < i ? undefined : name,
       kinds: 0,
       beginsWithBigint: false,
     }));
@@ -40,11 +42,12 @@ export class RowReader {
       const column = this.#columns[length];
       if (!column) throw new SyntaxError("the response has a row with too many values");
       const value = this.#decode(json, column);
-      this.#hide(row, length++, value);
+      if (this.hasPositions) this.#hide(row, length, value);
+      length++;
       if (column.name === "__proto__") Object.defineProperty(row, column.name, { value, enumerable: true });
       else if (column.name !== undefined) row[column.name] = value;
     }
-    this.#hide(row, "length", length);
+    if (this.hasPositions) this.#hide(row, "length", length);
     return row;
   }
 
@@ -82,11 +85,6 @@ export class RowReader {
     column.kinds |= typeof cell === "bigint" ? LARGE_INTEGER : INTEGER;
     return value;
   }
-}
-
-/** As in @libsql/client, a position or "length" hides a column of that name, and so does an earlier column. */
-function isHidden(names: string[], name: string, position: number): boolean {
-  return Object.hasOwn(names, name) || names.indexOf(name) < position;
 }
 
 function convertInteger(integer: number | bigint, intMode: IntMode): Value {

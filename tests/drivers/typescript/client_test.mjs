@@ -50,6 +50,17 @@ test("a setting that cannot work is refused", () => {
   }
 });
 
+test("rows without positions have only the names", async () => {
+  const client = createClient({ url });
+  const statement = { sql: "SELECT ? a, 'x' length, 3 a, x'41' b", args: [1], positions: false };
+  const result = await client.execute(statement);
+  const rows = [...result.rows];
+  for await (const row of client.iterate(statement)) rows.push(row);
+  const expected = Object.getOwnPropertyDescriptors({ a: 1, length: "x", b: Uint8Array.of(0x41).buffer });
+  assert.deepEqual(rows.map(Object.getOwnPropertyDescriptors), [expected, expected]);
+  assert.deepEqual(result.toJSON().rows, [[1, "x", 1, "QQ=="]]);
+});
+
 withTable("arguments and results", async (client) => {
   const { rows } = await client.execute("SELECT :a a, $b b, :a + 2 a, 4 length", { a: 1, $b: 2 });
   assert.deepEqual([rows, Array.from(rows[0])], [[{ a: 1, b: 2 }], [1, 2, 3, 4]]);
