@@ -218,6 +218,7 @@ def test_query_parameters_are_those_that_the_server_parses():
     parsed |= {"after", "limit", "force"}  # likewise call_databases()
     parsed |= {"from", "to"}  # /activity/slow parses them
     parsed |= {"copies_of"}  # /db/erase/files parses it
+    parsed |= {"requests"}  # hosting/lost_requests.cc parses it
     documented = {value["name"] for value in walk(DOCUMENT) if value.get("in") == "query"}
     assert parsed == documented, parsed ^ documented
 
