@@ -117,6 +117,7 @@ CLAIMS = {
         "The first 4 MiB of reads": ["cluster/memory:reads_that_need_too_much_memory_fail_alone"],
         "Statements of open interactive": ["cluster/memory:open_transactions_share_the_limit"],
         "The copies of the schema": ["drivers/bulk:the_schemas_of_open_transactions_count_toward_the_memory_limit"],
+        "Unused copies": ["src/state/transaction/views:WithALargeSchemaASixteenthOfTheMemoryIsKeptForMinutes"],
         "The statements of a session's": ["drivers/bulk:the_statements_of_a_script_count_toward_the_memory_limit"],
         "SQLite's memory in writes": ["cluster/runaway:a_write_that_needs_too_much_memory_is_stopped"],
     },
@@ -159,7 +160,9 @@ def test_every_claim_has_its_limit_and_its_tests():
         for words, claims in limits.items():
             assert pages.statement(page, words) and claims, words
             for suite, case in (claim.split(":") for claim in claims if isinstance(claim, str)):
-                assert f"def test_{case}(" in (pages.TOP / f"tests/{suite}_test.py").read_text(), (suite, case)
+                is_unit_test = suite.startswith("src/")
+                path = pages.TOP / (f"{suite}_test.cc" if is_unit_test else f"tests/{suite}_test.py")
+                assert (f", {case})" if is_unit_test else f"def test_{case}(") in path.read_text(), (suite, case)
 
 
 def test_every_trial_takes_the_numbers_of_its_limit():

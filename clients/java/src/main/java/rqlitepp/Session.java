@@ -37,10 +37,10 @@ final class Session {
     private long tokenIssued;
     /** Of the latest response. */
     private long term;
-    /** It begins at random, so that it also differs from those of other sessions. */
     /** With the count, it makes idempotency keys. SecureRandom is too slow for each statement. */
     private final String keyPrefix = Transaction.randomId();
     private long keyCount;
+    /** It begins at random, so that it also differs from those of other sessions. */
     private long requestNumber = Long.parseLong(Transaction.randomId().substring(0, 12), 16);
     private UnsettledWrite unsettled;
 
