@@ -16,8 +16,8 @@ replica::Timing Node::timing() const {
 void Node::confirm_query(replica::ReadDone done) {
   using replica::Confirmation;
   const bool wanted = !world_.one_in(shared_.settings.stresses_leases ? 8 : 2);
-  const bool permitted =
-      executor::permits_lease(settings(), command::Lease::Yes) || shared_.is(Mutant::LeaseBesideOldRelease);
+  const bool permitted = executor::permits_lease(settings(), command::Lease::Yes) ||
+                         shared_.is(Mutant::LeaseBesideOldRelease);
   const Confirmation confirmation = wanted && permitted ? Confirmation::LeaseOrQuorum : Confirmation::Quorum;
   const SteadyTime asked = clock_.now();
   if (shared_.is(Mutant::LeaseFromResponse) && confirmation == Confirmation::LeaseOrQuorum) {
