@@ -101,8 +101,6 @@ CLAIMS = {
         "All Raft logs": [storage.all_raft_logs],
         "One Raft log": [storage.one_raft_log, "cluster/budgets:a_quota_also_limits_the_log"],
         "Logs that wait": [storage.archive_backlog],
-    },
-    "docs/reference/memory.md": {
         "Results, and bodies": [
             "cluster/large_results:no_node_needs_memory_for_a_large_result",
             "cluster/memory:twenty_large_writes_on_every_route_are_each_applied_once",
