@@ -8,7 +8,7 @@ import (
 
 // A script can leave foreign keys off by accident, as a dump does, or because the next call continues a migration. The
 // driver cannot tell which, so its connection enforces them again, but runs none of their actions until the application
-// has sent PRAGMA foreign_keys=ON. See "Scripts and pools" in docs/reference/drivers.md.
+// has sent PRAGMA foreign_keys=ON. See "Scripts and pools" in docs/develop/drivers.md.
 
 const actionsRefused = "the statement was not executed, because it can run an ON DELETE or ON UPDATE action, and an " +
 	"earlier call has left foreign keys off; send PRAGMA foreign_keys=ON to allow the actions, or " +

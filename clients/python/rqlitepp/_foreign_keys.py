@@ -2,7 +2,7 @@
 
 A script can leave them off by accident, as a dump does, or because the next call continues a migration. The driver
 cannot tell which, so its connection enforces them again, but runs none of their actions until the application has sent
-PRAGMA foreign_keys=ON. See "Scripts and pools" in docs/reference/drivers.md.
+PRAGMA foreign_keys=ON. See "Scripts and pools" in docs/develop/drivers.md.
 """
 
 from collections.abc import Iterable, Sequence

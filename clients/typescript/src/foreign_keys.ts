@@ -1,6 +1,6 @@
 // A script can leave foreign keys off by accident, as a dump does, or because the next call continues a migration. The
 // driver cannot tell which, so it enforces them again, but runs none of their actions until the application has sent
-// PRAGMA foreign_keys=ON. docs/reference/drivers.md has the rules, and docs/design/0028-drivers.md the reasons.
+// PRAGMA foreign_keys=ON. docs/develop/drivers.md has the rules, and docs/design/0028-drivers.md the reasons.
 
 import type { Row } from "./api";
 import { misuse, RqliteBatchError } from "./errors";

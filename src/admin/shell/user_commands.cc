@@ -243,7 +243,7 @@ void Session::show_token(const Json& token, const std::string& user, const std::
                                   "\nexpires: " + (token.has("expires") ? token["expires"].text() : "never") +
                                   "\nurl:     " + url.text() +
                                   "\nThe secret is this user's password. Save it now: it cannot be shown again."
-                                  "\nFor an application, add the settings of docs/develop/application.md to the URL.");
+                                  "\nFor an application, add the settings of docs/develop/drivers.md to the URL.");
 }
 
 std::vector<std::string> Session::voter_addresses() {

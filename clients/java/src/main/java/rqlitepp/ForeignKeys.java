@@ -6,7 +6,7 @@ import java.util.function.BooleanSupplier;
 /**
  * A script can leave foreign keys off by accident, as a dump does, or because the next call continues a migration. The
  * driver cannot tell which, so its connection enforces them again, but runs none of their actions until the application
- * has sent PRAGMA foreign_keys=ON. See "Scripts and pools" in docs/reference/drivers.md.
+ * has sent PRAGMA foreign_keys=ON. See "Scripts and pools" in docs/develop/drivers.md.
  * The monitor of the connection guards this object.
  */
 final class ForeignKeys {
