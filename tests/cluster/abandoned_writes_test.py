@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """After the client of a long write has left, no linearizable read denies that write.
 
-See docs/develop/read-consistency.md.
+See docs/develop/http.md.
 """
 
 import contextlib

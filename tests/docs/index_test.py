@@ -10,7 +10,7 @@ DOCS = TOP / "docs"
 
 # The terms that a search must find on each page.
 SEARCH_TERMS = {
-    "docs/develop/http.md": ["CORS"],
+    "docs/develop/http.md": ["CORS", "consistency"],
     "docs/operate/backup.md": ["retention"],
     "docs/develop/changes.md": ["change data capture", "webhook", "at-least-once"],
     "docs/reference/locking.md": ["BEGIN CONCURRENT", "optimistic", "conflict", "SQLITE_BUSY_SNAPSHOT"],
@@ -25,7 +25,6 @@ SEARCH_TERMS = {
         "encrypt",
         "RPO",
     ],
-    "docs/develop/read-consistency.md": ["consistency"],
     "docs/operate/recovery.md": ["disaster recovery", "quorum", "corruption"],
     "docs/develop/transactions.md": ["isolation", "atomic"],
     "docs/operate/troubleshooting.md": ["troubleshooting", "corruption"],
