@@ -16,7 +16,7 @@ SEARCH_TERMS = {
     "docs/reference/locking.md": ["BEGIN CONCURRENT", "optimistic", "conflict", "SQLITE_BUSY_SNAPSHOT"],
     "docs/develop/databases.md": ["multiple databases", "tenant", "quota", "placement", "sharding", "namespace"],
     "docs/guarantees.md": ["consistency", "isolation", "atomic", "quorum", "high availability"],
-    "docs/operate/load-balancing.md": ["load balancer", "health check"],
+    "docs/operate/cluster.md": ["load balancer", "health check"],
     "docs/operate/performance.md": ["latency", "throughput", "benchmark"],
     "docs/operate/point-in-time-recovery.md": [
         "point-in-time recovery",
