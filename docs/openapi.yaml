@@ -196,6 +196,7 @@ paths:
     post:
       operationId: runInSession
       summary: Run statements in a session, which behaves like a SQLite connection
+      externalDocs: {url: "reference/http.md#dbsession"}
       tags: [sql]
       x-permissions: [[query], [execute]]
       parameters:
@@ -296,6 +297,7 @@ paths:
     get:
       operationId: checkSyntax
       summary: Check the syntax of one statement without running it
+      externalDocs: {url: "reference/http.md#dbsql"}
       tags: [sql]
       x-permissions: [[query]]
       parameters:
@@ -325,6 +327,7 @@ paths:
     get:
       operationId: streamChanges
       summary: Stream committed row changes
+      externalDocs: {url: "reference/http.md#dbchanges"}
       tags: [sql]
       x-permissions: [[query]]
       description: Needs `-watch` or `-cdc-config` on a voter. The response continues until the client disconnects.
@@ -364,6 +367,7 @@ paths:
     get:
       operationId: backup
       summary: Download a consistent copy of the database
+      externalDocs: {url: "reference/http.md#get-dbbackup"}
       tags: [backup]
       x-permissions: [[backup]]
       parameters:
@@ -408,6 +412,7 @@ paths:
     post:
       operationId: load
       summary: Replace the database with a database file, or run a SQL dump
+      externalDocs: {url: "reference/http.md#post-dbload"}
       tags: [backup]
       x-permissions: [[load]]
       parameters:
@@ -450,6 +455,7 @@ paths:
     post:
       operationId: boot
       summary: Replace the database of a one-node cluster with a database file
+      externalDocs: {url: "reference/http.md#post-boot"}
       description: As in rqlite, an empty body fails with 503. Do not retry it.
       tags: [backup]
       x-permissions: [[load]]
@@ -467,6 +473,7 @@ paths:
     get:
       operationId: getHistory
       summary: Show the restorable points in time
+      externalDocs: {url: "reference/http.md#get-dbhistory"}
       tags: [backup]
       x-permissions: [[backup]]
       parameters:
@@ -482,6 +489,7 @@ paths:
     post:
       operationId: syncHistory
       summary: Wait until every acknowledged write is restorable
+      externalDocs: {url: "reference/http.md#post-dbhistorysync"}
       tags: [backup]
       x-permissions: [[backup]]
       parameters:
@@ -500,6 +508,7 @@ paths:
     post:
       operationId: restoreHistory
       summary: Restore the database on all nodes to a point in time
+      externalDocs: {url: "reference/http.md#post-dbhistoryrestore"}
       tags: [backup]
       x-permissions: [[backup, load]]
       description: >-
@@ -549,7 +558,8 @@ paths:
   /rebuild:
     post:
       operationId: rebuildCluster
-      summary: Restore an empty cluster from the data of an earlier one, or start it anew
+      summary: Restore an empty cluster from the data of an earlier one, or start it empty
+      externalDocs: {url: "reference/http.md#post-rebuild"}
       tags: [backup]
       x-permissions: [[all]]
       description: >-
@@ -604,6 +614,7 @@ paths:
     get:
       operationId: listDatabases
       summary: List the databases that the user may see
+      externalDocs: {url: "reference/http.md#databases"}
       tags: [databases]
       x-permissions: [[status], [databases]]
       parameters:
@@ -729,6 +740,7 @@ paths:
     get:
       operationId: listUsers
       summary: List the users and their tokens
+      externalDocs: {url: "reference/http.md#access"}
       tags: [users]
       x-permissions: [[all]]
       parameters:
@@ -881,6 +893,7 @@ paths:
     get:
       operationId: listNodes
       summary: List the members and check whether they are reachable
+      externalDocs: {url: "reference/status.md#nodes"}
       tags: [cluster]
       x-permissions: [[status]]
       parameters:
@@ -926,6 +939,7 @@ paths:
     post:
       operationId: transferLeadership
       summary: Transfer leadership to the given voter, or to any
+      externalDocs: {url: "reference/http.md#cluster-administration"}
       tags: [cluster]
       x-permissions: [[leader-ops]]
       parameters:
@@ -950,6 +964,7 @@ paths:
     delete:
       operationId: removeNode
       summary: Remove a node from the cluster
+      externalDocs: {url: "reference/http.md#cluster-administration"}
       tags: [cluster]
       x-permissions: [[remove]]
       description: Moves the node's databases first. Also succeeds if there is no such node.
@@ -979,6 +994,7 @@ paths:
     post:
       operationId: snapshot
       summary: Compact this node's Raft log
+      externalDocs: {url: "reference/http.md#cluster-administration"}
       tags: [cluster]
       x-permissions: [[snapshot]]
       parameters:
@@ -998,6 +1014,7 @@ paths:
     post:
       operationId: eraseResponses
       summary: Remove rows and error messages from the idempotency records
+      externalDocs: {url: "operate/erasure.md#http"}
       tags: [cluster]
       x-permissions: [[execute, snapshot]]
       responses:
@@ -1060,6 +1077,7 @@ paths:
     get:
       operationId: getConsistency
       summary: Show whether the replicas are identical
+      externalDocs: {url: "reference/http.md#dbproof"}
       tags: [cluster]
       x-permissions: [[status]]
       parameters:
@@ -1102,6 +1120,7 @@ paths:
     get:
       operationId: listActivity
       summary: List the running statements and open transactions of all nodes
+      externalDocs: {url: "reference/http.md#get-activity"}
       tags: [activity]
       x-permissions: [[status]]
       parameters:
@@ -1117,6 +1136,7 @@ paths:
     get:
       operationId: listTopStatements
       summary: List the statements that took the most time
+      externalDocs: {url: "reference/http.md#get-activitytop"}
       tags: [activity]
       x-permissions: [[status]]
       parameters:
@@ -1134,6 +1154,7 @@ paths:
     get:
       operationId: explainPeriod
       summary: Explain what was slow in a past period
+      externalDocs: {url: "reference/slow-periods.md#http"}
       tags: [activity]
       x-permissions: [[status]]
       parameters:
@@ -1215,6 +1236,7 @@ paths:
     post:
       operationId: cancel
       summary: Cancel a statement or roll back a transaction
+      externalDocs: {url: "reference/http.md#post-activitycancel"}
       tags: [activity]
       x-permissions: [[status, execute]]
       requestBody:
@@ -1236,6 +1258,7 @@ paths:
     post:
       operationId: interrupt
       summary: Cancel the request that has this cancel_key
+      externalDocs: {url: "reference/http.md#post-activityinterrupt"}
       tags: [activity]
       x-permissions: [[execute], [load]]
       parameters:
@@ -1256,6 +1279,7 @@ paths:
     get:
       operationId: checkReady
       summary: Check whether this node can serve requests
+      externalDocs: {url: "reference/status.md#readyz"}
       tags: [monitoring]
       x-permissions: [[ready]]
       parameters:
@@ -1281,6 +1305,7 @@ paths:
     get:
       operationId: listFindings
       summary: List what is wrong with the cluster, with causes and remedies
+      externalDocs: {url: "reference/findings.md"}
       tags: [monitoring]
       x-permissions: [[status]]
       parameters:
@@ -1320,6 +1345,7 @@ paths:
     get:
       operationId: getStatus
       summary: Show the state of this node
+      externalDocs: {url: "reference/status.md#status"}
       tags: [monitoring]
       x-permissions: [[status]]
       parameters:
@@ -1339,6 +1365,7 @@ paths:
     get:
       operationId: getMetrics
       summary: Export metrics in the Prometheus text format
+      externalDocs: {url: "reference/metrics.md"}
       tags: [monitoring]
       x-permissions: [[status]]
       responses:
@@ -1350,6 +1377,7 @@ paths:
     get:
       operationId: getCounters
       summary: Show counters in the format of Go's expvar
+      externalDocs: {url: "reference/status.md#debugvars"}
       tags: [monitoring]
       x-permissions: [[status]]
       parameters:
@@ -1375,6 +1403,7 @@ paths:
     get:
       operationId: getProfile
       summary: Take a CPU profile, or show memory statistics or thread stacks
+      externalDocs: {url: "reference/metrics.md#profiling"}
       tags: [monitoring]
       x-permissions: [[status]]
       parameters:
@@ -1486,6 +1515,7 @@ paths:
     post:
       operationId: hranaPipeline3
       summary: Run requests on a stream (Hrana 3)
+      externalDocs: {url: "reference/hrana.md#http"}
       tags: [libsql]
       x-permissions: [[query], [execute]]
       requestBody:
@@ -1526,6 +1556,7 @@ paths:
     get:
       operationId: checkHealth
       summary: Like /readyz, but with an empty body on success
+      externalDocs: {url: "reference/hrana.md#other-routes-of-libsql-server"}
       tags: [libsql]
       x-permissions: [[ready]]
       parameters:
@@ -1581,6 +1612,7 @@ paths:
     get:
       operationId: getRoot
       summary: Redirect to the console, or open a WebSocket for Hrana
+      externalDocs: {url: "reference/hrana.md#websocket"}
       tags: [console]
       x-permissions: [[]]
       security: []
@@ -1596,6 +1628,7 @@ paths:
     get:
       operationId: getConsole
       summary: Serve the web console
+      externalDocs: {url: "reference/http.md#console"}
       tags: [console]
       x-permissions: [[]]
       security: []

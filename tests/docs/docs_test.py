@@ -283,22 +283,35 @@ TABLES = {
     "flags": ("docs/reference/configuration.md", flag_table),
     "variables": ("docs/reference/status.md", variable_table),
 }
+if not os.environ.get("RQ_BASIC"):  # they need PyYAML and a cluster
+    import reference_tables
+
+    TABLES["routes"] = ("docs/reference/http.md", reference_tables.route_table)
+    TABLES["metrics"] = ("docs/reference/metrics.md", reference_tables.metric_tables)
+
+
+def with_current_table(name):
+    """The text of the table's page, with the table generated again."""
+    page, table = TABLES[name]
+    marked = re.compile(r"(<!-- %s: .*? -->\n).*?(<!-- end of %s -->)" % (name, name), re.S)
+    text, count = marked.subn(lambda found: found.group(1) + table() + found.group(2), read(os.path.join(TOP, page)))
+    assert count == 1, "%s lacks the markers of its %s" % (page, name)
+    return text
 
 
 def write_tables():
-    for name, (page, table) in TABLES.items():
-        path = os.path.join(TOP, page)
-        marked = re.compile(r"(<!-- %s: .*? -->\n).*?(<!-- end of %s -->)" % (name, name), re.S)
-        text = marked.sub(lambda found: found.group(1) + table() + found.group(2), read(path))
-        with open(path, "w", encoding="utf-8") as file:
+    for name, (page, _) in TABLES.items():
+        text = with_current_table(name)
+        with open(os.path.join(TOP, page), "w", encoding="utf-8") as file:
             file.write(text)
 
 
 def main():
     if sys.argv[1:] == ["--write-tables"]:
         return write_tables()
-    for page, table in TABLES.values():
-        assert table() in read(os.path.join(TOP, page)), "%s is not up to date: docs_test.py --write-tables" % page
+    for name, (page, _) in TABLES.items():
+        current = with_current_table(name) == read(os.path.join(TOP, page))
+        assert current, "%s is not up to date: docs_test.py --write-tables" % page
     chosen = [page for page in pages() if not sys.argv[1:] or os.path.basename(page) in sys.argv[1:]]
     assert len(chosen) >= len(sys.argv[1:]), "not all of these are pages of the manual: %s" % sys.argv[1:]
     for path in chosen:
