@@ -59,6 +59,32 @@ class ShellTest(unittest.TestCase):
         return done.returncode, done.stdout, done.stderr
 
 
+class Help(ShellTest):
+    def help(self, argument=""):
+        code, out, _ = self.shell(free_port(), "-e", ".help " + argument)
+        self.assertEqual(code, 0)
+        return out
+
+    def test_groups_the_commands_by_task(self):
+        groups = dict(re.findall(r"^(\w.*):\n((?:  .*\n)+)", self.help(), re.M))
+        self.assertIn("  .rewind POINT  ", groups["Recover from a mistake"])
+        self.assertIn("  .backfill TABLE STATEMENT  ", groups["Load and change data"])
+        self.assertEqual(self.help("all"), self.help())
+        self.assertIn(self.help(), self.help("nosuch"))
+
+    def test_explains_each_command_alone(self):
+        for name in set(re.findall(r"^  (\.\w+)", self.help(), re.M)):
+            self.assertEqual(set(re.findall(r"^\.\w+", self.help(name), re.M)), {name})
+        text = self.help("REWIND;")
+        self.assertRegex(text, r"(?s)--dry-run.*Example: .*A POINT is")
+        self.assertNotIn("PERMISSION", text)
+
+    def test_piped_input_gets_the_list_of_rqlite_v10(self):
+        out = self.shell(self.server({}).port, stdin=".help\n")[1]
+        names = re.findall(r"(?:^|> )(\.\w+)", out, re.M)
+        self.assertEqual((len(names), names), (30, sorted(names)))
+
+
 class Scripts(ShellTest):
     def test_exit_codes(self):
         server = self.server({"/db/request": ONE, "/readyz": lambda h, r: h.give(503)})

@@ -1,5 +1,7 @@
 #include <algorithm>
 #include <array>
+#include <set>
+#include <utility>
 
 #include "base/database_name.h"
 #include "base/go_text.h"
@@ -17,164 +19,145 @@ namespace rq::shell {
 struct Session::Command {
   std::string_view name;
   std::string_view arguments;
-  std::string_view help;
+  std::string_view help;  // empty: neither .help nor Tab shows the command
   void (Session::*run)(const std::string& argument);
   std::vector<std::string> choices = {};
-  bool ours = false;  // not in rqlite v10, and not in its help text
-  bool listed = true;
+  bool ours = false;              // not in rqlite v10, and not in its help text
+  std::string_view details = {};  // for `.help COMMAND`, which also explains the kTerms of the arguments
+  std::string_view task = {};     // its heading in .help
 };
 
-// Alphabetic, as .help shows them.
+// In the order of .help.
 const std::vector<Session::Command>& Session::commands() {
-  static const std::vector<std::string> kOnOff{"on", "off"};
-  static const std::vector<std::string> kFile{"FILE"};
-  static const std::vector<Command> kCommands{
-      {".activity", "", "Show running statements and open transactions of all nodes", &Session::run_activity, {}, true},
-      {".app",
-       "add NAME [--for STACK] [--from FILE]",
-       "Create a database and user for an application, and print its settings",
-       &Session::run_app,
-       {"add", "--for", "--from", "--encoding"},
-       true},
-      {".backfill",
-       "[--from KEY] [--to KEY] [--rows N] [--unchecked] TABLE STATEMENT",
-       "Run a write with 'rowid BETWEEN :first AND :last' in short batches",
-       &Session::run_backfill,
-       {"TABLE", "--from", "--to", "--rows", "--unchecked"},
-       true},
-      {".backup", "FILE", "Write database backup to FILE", &Session::run_backup, kFile},
-      {".bail", "[on|off]", "Show setting, or stop scripts at the first error", &Session::run_bail, kOnOff, true},
-      {".blobarray", "[on|off]", "Show setting, or set BLOB data display as byte arrays", &Session::run_blobarray,
-       kOnOff},
-      {".boot", "FILE", "Boot the node using a SQLite file read from FILE", &Session::run_boot, kFile},
-      {".cancel", "ID", "Cancel a statement or transaction listed by .activity", &Session::run_cancel, {}, true},
-      {".changes", "[on|off]", "Show setting, or set display of last insert ID after writes", &Session::run_changes,
-       kOnOff},
-      {".cluster", "", "Show all nodes with role, applied index, lag and latency", &Session::run_cluster, {}, true},
-      {".consistency",
-       "[none|weak|linearizable|strong]",
-       "Show or set read consistency level",
-       &Session::run_consistency,
-       {"auto", "none", "weak", "lease", "linearizable", "strong"}},
-      {".create",
-       "NAME [--max-bytes SIZE] [--replicas N] [--nodes ID,ID...] [--foreign-keys on|off]",
-       "Create a database",
-       &Session::run_create,
-       {"--max-bytes", "--replicas", "--nodes", "--foreign-keys"},
-       true},
-      {".databases", "", "List the databases of the cluster", &Session::run_databases, {}, true},
-      {".drop",
-       "NAME [--force]",
-       "Drop a database with all its data",
-       &Session::run_drop,
-       {"DATABASE", "--force"},
-       true},
-      {".dump",
-       "FILE [TABLE,TABLE...]",
-       "Dump the database in SQL text to FILE, optionally limited to TABLEs",
-       &Session::run_dump,
-       {"FILE", "TABLE"}},
-      {".edition", "[1|2]", "Show the edition, or change it after a check", &Session::run_edition, {"1", "2"}, true},
-      {".erase", "", "Erase deleted data from the files of all nodes", &Session::run_erase, {}, true},
-      {".exit", "", "Exit this program", &Session::run_exit},
-      {".expvar", "", "Show expvar (Go runtime) information for connected node", &Session::run_expvar},
-      {".extensions", "", "Show loaded SQLite extensions", &Session::run_extensions},
-      {".forcewrites", "[on|off]", "Show setting, or set all statements to be executed via /db/execute",
-       &Session::run_forcewrites, kOnOff},
-      {".freshness",
-       "[DURATION|off]",
-       "Show or set the maximum staleness of reads at consistency level none",
-       &Session::run_freshness,
-       {"off"},
-       true},
-      {".grant", "NAME PERMISSION...", "Give permissions to a user", &Session::run_grant, {}, true},
-      {".headers", "[on|off]", "Show setting, or turn the header line on or off in csv, tabs and list mode",
-       &Session::run_headers, kOnOff, true},
-      {".help", "", "Show this message", &Session::run_help},
-      {".history", "", "Show the restorable points in time, and past rewinds", &Session::run_history, {}, true},
-      {".import",
-       "FILE TABLE [--header] [--exact] [--skip N] [--sep C] [--trim] [--null TEXT] [--encoding NAME]",
-       "Import a CSV file into TABLE atomically",
-       &Session::run_import,
-       {"FILE", "TABLE", "--header", "--exact", "--skip", "--sep", "--trim", "--null", "--encoding"},
-       true},
-      {".indexes", "", "Show names of all indexes", &Session::run_indexes},
-      {".leader", "", "Show the current cluster leader", &Session::run_leader},
-      {".mode",
-       "[column|csv|json|line]",
-       "Show or set output mode for query results",
-       &Session::run_mode,
-       {"column", "csv", "json", "line", "box", "table", "markdown", "html", "insert", "tabs", "list", "csv-exact"}},
-      {".nodes",
-       "[all]",
-       "Show connection status of voting nodes. 'all' to show all nodes",
-       &Session::run_nodes,
-       {"all"}},
-      {".nullvalue", "[TEXT|off]", "Show or set the text displayed for NULL", &Session::run_nullvalue, {}, true},
-      {".once", "FILE", "Send the next result to FILE", &Session::run_once, kFile, true},
-      {".output",
-       "FILE",
-       "Send output to FILE, or stdout if FILE is omitted",
-       &Session::run_output,
-       {"FILE", "stdout"}},
-      {".quit", "", "Exit this program", &Session::run_exit},
-      {".read", "FILE", "Read and execute SQL statements from FILE", &Session::run_read, {"FILE", "--encoding"}},
-      {".ready", "", "Show ready status for connected node", &Session::run_ready},
-      {".reap", "", "Request a snapshot reap on connected node", &Session::run_reap},
-      {".rebuild",
-       "POINT [--timeline ID] [--unproven] | --backup NAME | --empty",
-       "Restore a reinstalled cluster, or start it anew",
-       &Session::run_rebuild,
-       {"latest", "--timeline", "--unproven", "--backup", "--empty"},
-       true},
-      {".remove", "NODEID", "Remove node NODEID from the cluster", &Session::run_remove},
-      {".restore",
-       "FILE",
-       "Load using SQLite file or SQL dump contained in FILE",
-       &Session::run_restore,
-       {"FILE", "--encoding", "--offline"}},
-      {".revoke", "NAME PERMISSION...", "Take permissions from a user", &Session::run_revoke, {}, true},
-      {".rewind",
-       "POINT [--dry-run] [--timeline ID] [--unproven] [--no-undo]",
-       "Restore the database on all nodes to an earlier POINT",
-       &Session::run_rewind,
-       {"latest", "--dry-run", "--timeline", "--unproven", "--no-undo"},
-       true},
-      {".schema", "", "Show CREATE statements for all tables", &Session::run_schema},
-      {".show", "", "Show the current values for various settings", &Session::run_show},
-      {".slow", "[PERIOD]", "Explain what was slow, as in 2h or 14:00-15:00", &Session::run_slow, {"yesterday"}, true},
-      {".slowlog", "DURATION|off", "Log slower requests on all nodes", &Session::run_slowlog, {"off"}, true},
-      {".snapshot", "[TRAILINGLOGS]", "Request a Raft snapshot and log truncation on connected node",
-       &Session::run_snapshot},
-      {".status", "", "Show status and diagnostic information for connected node", &Session::run_status},
-      {".stepdown", "[NODEID]", "Instruct the leader to stepdown, optionally specifying new Leader node",
-       &Session::run_stepdown},
-      {".sync",
-       "[--all] [TIMEOUT]",
-       "Wait until all writes are restorable from the history archive",
-       &Session::run_sync,
-       {"--all"},
-       true},
-      {".sysdump", "FILE", "Dump system diagnostics to FILE", &Session::run_sysdump, kFile},
+  static const std::vector<Command> kCommands = [] {
+    const std::vector<std::string> on_off{"on", "off"}, file{"FILE"};
+    std::vector<Command> all;
+    const auto group = [&all](std::string_view task, std::initializer_list<Command> members) {
+      for (const Command& command : members) all.emplace_back(command).task = task;
+    };
+    group("Explore the data", {
       {".tables", "", "List names of tables", &Session::run_tables},
-      {".timer", "[on|off]", "Show setting, or set query timings on or off", &Session::run_timer, kOnOff},
-      {".token", "create NAME [--expires 90d]", "Create another secret for a user", &Session::run_token, {}, true},
-      {".token", "revoke ID", "Revoke a token listed by .users", &Session::run_token, {}, true},
+      {".schema", "", "Show CREATE statements for all tables", &Session::run_schema},
+      {".indexes", "", "Show names of all indexes", &Session::run_indexes},
+      {".watch", "[TABLE...]", "Stream row changes until Ctrl-C", &Session::run_watch, {"TABLE"}, true},
+    });
+    group("Load and change data", {
+      {".read", "FILE", "Read and execute SQL statements from FILE", &Session::run_read, {"FILE", "--encoding"}},
+      {".import", "FILE TABLE [--header] [--exact] [--skip N] [--sep C] [--trim] [--null TEXT] [--encoding NAME]",
+       "Import a CSV file into TABLE atomically", &Session::run_import,
+       {"FILE", "TABLE", "--header", "--exact", "--skip", "--sep", "--trim", "--null", "--encoding"}, true,
+       "Example: .import people.csv people --header"},
+      {".backfill", "[--from KEY] [--to KEY] [--rows N] [--unchecked] TABLE STATEMENT",
+       "Run a write with 'rowid BETWEEN :first AND :last' in short batches", &Session::run_backfill,
+       {"TABLE", "--from", "--to", "--rows", "--unchecked"}, true,
+       "Example: .backfill orders UPDATE orders SET total = net + tax WHERE rowid BETWEEN :first AND :last"},
+      {".erase", "", "Erase deleted data from the files of all nodes", &Session::run_erase, {}, true},
+    });
+    group("Find out what is slow", {
+      {".slow", "[PERIOD]", "Explain what was slow, as in 2h or 14:00-15:00", &Session::run_slow, {"yesterday"}, true},
+      {".activity", "", "Show running statements and open transactions of all nodes", &Session::run_activity, {}, true},
+      {".cancel", "ID", "Cancel a statement or transaction listed by .activity", &Session::run_cancel, {}, true},
       {".top", "[N]", "Show the N statements that took the most time (default 20)", &Session::run_top, {}, true},
+      {".slowlog", "DURATION|off", "Log slower requests on all nodes", &Session::run_slowlog, {"off"}, true,
+       "Example: .slowlog 200ms"},
+    });
+    group("Recover from a mistake", {
+      {".history", "", "Show the restorable points in time, and past rewinds", &Session::run_history, {}, true},
+      {".rewind", "POINT [--dry-run] [--timeline ID] [--unproven] [--no-undo]",
+       "Restore the database on all nodes to an earlier POINT", &Session::run_rewind,
+       {"latest", "--dry-run", "--timeline", "--unproven", "--no-undo"}, true,
+       "It removes all later writes, and needs the permissions backup and load.\nExample: .rewind -15m --dry-run"},
+      {".rebuild", "POINT [--timeline ID] [--unproven] | --backup NAME | --empty",
+       "Restore a reinstalled cluster, or start it anew", &Session::run_rebuild,
+       {"latest", "--timeline", "--unproven", "--backup", "--empty"}, true, "Example: .rebuild latest"},
+    });
+    group("Back up and restore", {
+      {".backup", "FILE", "Write database backup to FILE", &Session::run_backup, file, false,
+       "To back up every database, run .backup --all DIRECTORY."},
+      {".dump", "FILE [TABLE,TABLE...]", "Dump the database in SQL text to FILE, optionally limited to TABLEs",
+       &Session::run_dump, {"FILE", "TABLE"}},
+      {".restore", "FILE", "Load using SQLite file or SQL dump contained in FILE", &Session::run_restore,
+       {"FILE", "--encoding", "--offline"}, false, "A SQLite file replaces the whole database."},
+      {".boot", "FILE", "Boot the node using a SQLite file read from FILE", &Session::run_boot, file},
+      {".sync", "[--all] [TIMEOUT]", "Wait until all writes are restorable from the history archive",
+       &Session::run_sync, {"--all"}, true, "With --all, it waits for every database."},
+    });
+    group("Manage databases", {
+      {".app", "add NAME [--for STACK] [--from FILE]",
+       "Create a database and user for an application, and print its settings", &Session::run_app,
+       {"add", "--for", "--from", "--encoding"}, true, "Example: .app add shop --for django --from db.sqlite3"},
+      {".databases", "", "List the databases of the cluster", &Session::run_databases, {}, true},
       {".use", "[NAME]", "Show the current database, or switch to another", &Session::run_use, {"DATABASE"}, true},
-      {".user",
-       "add NAME PERMISSION... [--database NAME] [--expires 90d] [--time-limit 30s]",
-       "Add a user, and show its secret and a URL for drivers",
-       &Session::run_user,
-       {},
-       true},
+      {".create", "NAME [--max-bytes SIZE] [--replicas N] [--nodes ID,ID...] [--foreign-keys on|off]",
+       "Create a database", &Session::run_create, {"--max-bytes", "--replicas", "--nodes", "--foreign-keys"}, true,
+       "Example: .create shop --max-bytes 2GiB"},
+      {".drop", "NAME [--force]", "Drop a database with all its data", &Session::run_drop, {"DATABASE", "--force"},
+       true, "Only a terminal asks for confirmation. With --force, it also drops a database that has no leader."},
+      {".edition", "[1|2]", "Show the edition, or change it after a check", &Session::run_edition, {"1", "2"}, true},
+    });
+    group("Manage users", {
+      {".users", "", "List the users, their permissions and their token IDs", &Session::run_users, {}, true},
+      {".user", "add NAME PERMISSION... [--database NAME] [--expires 90d] [--time-limit 30s]",
+       "Add a user, and show its secret and a URL for drivers", &Session::run_user, {}, true,
+       "Example: .user add reports query@shop --expires 90d"},
       {".user", "alter NAME --time-limit 30s", "Limit a user's queries; 0 for none", &Session::run_user, {}, true},
       {".user", "drop NAME", "Remove a user with all its tokens", &Session::run_user, {}, true},
-      {".users", "", "List the users, their permissions and their token IDs", &Session::run_users, {}, true},
-      {".watch", "[TABLE...]", "Stream row changes until Ctrl-C", &Session::run_watch, {"TABLE"}, true},
-      {"exit", "", "", &Session::run_exit, {}, false, false},
-      {"quit", "", "", &Session::run_exit, {}, false, false},
-  };
+      {".grant", "NAME PERMISSION...", "Give permissions to a user", &Session::run_grant, {}, true},
+      {".revoke", "NAME PERMISSION...", "Take permissions from a user", &Session::run_revoke, {}, true},
+      {".token", "create NAME [--expires 90d]", "Create another secret for a user", &Session::run_token, {}, true},
+      {".token", "revoke ID", "Revoke a token listed by .users", &Session::run_token, {}, true},
+    });
+    group("Operate the cluster", {
+      {".cluster", "", "Show all nodes with role, applied index, lag and latency", &Session::run_cluster, {}, true},
+      {".nodes", "[all]", "Show connection status of voting nodes. 'all' to show all nodes", &Session::run_nodes,
+       {"all"}},
+      {".leader", "", "Show the current cluster leader", &Session::run_leader},
+      {".stepdown", "[NODEID]", "Instruct the leader to stepdown, optionally specifying new Leader node",
+       &Session::run_stepdown},
+      {".remove", "NODEID", "Remove node NODEID from the cluster", &Session::run_remove},
+      {".ready", "", "Show ready status for connected node", &Session::run_ready},
+      {".status", "", "Show status and diagnostic information for connected node", &Session::run_status},
+      {".expvar", "", "Show expvar (Go runtime) information for connected node", &Session::run_expvar},
+      {".extensions", "", "Show loaded SQLite extensions", &Session::run_extensions},
+      {".sysdump", "FILE", "Dump system diagnostics to FILE", &Session::run_sysdump, file},
+      {".snapshot", "[TRAILINGLOGS]", "Request a Raft snapshot and log truncation on connected node",
+       &Session::run_snapshot},
+      {".reap", "", "Request a snapshot reap on connected node", &Session::run_reap},
+    });
+    group("Format the output", {
+      {".mode", "[column|csv|json|line]", "Show or set output mode for query results", &Session::run_mode,
+       {"column", "csv", "json", "line", "box", "table", "markdown", "html", "insert", "tabs", "list", "csv-exact"},
+       false, "More modes: box, table, markdown, html, insert [TABLE], tabs, list, csv-exact."},
+      {".output", "FILE", "Send output to FILE, or stdout if FILE is omitted", &Session::run_output,
+       {"FILE", "stdout"}},
+      {".once", "FILE", "Send the next result to FILE", &Session::run_once, file, true},
+      {".headers", "[on|off]", "Show setting, or turn the header line on or off in csv, tabs and list mode",
+       &Session::run_headers, on_off, true},
+      {".nullvalue", "[TEXT|off]", "Show or set the text displayed for NULL", &Session::run_nullvalue, {}, true},
+      {".blobarray", "[on|off]", "Show setting, or set BLOB data display as byte arrays", &Session::run_blobarray,
+       on_off},
+      {".changes", "[on|off]", "Show setting, or set display of last insert ID after writes", &Session::run_changes,
+       on_off},
+      {".timer", "[on|off]", "Show setting, or set query timings on or off", &Session::run_timer, on_off},
+    });
+    group("Control the shell", {
+      {".show", "", "Show the current values for various settings", &Session::run_show},
+      {".consistency", "[none|weak|linearizable|strong]", "Show or set read consistency level",
+       &Session::run_consistency, {"auto", "none", "weak", "lease", "linearizable", "strong"}, false,
+       "More levels: auto, lease."},
+      {".freshness", "[DURATION|off]", "Show or set the maximum staleness of reads at consistency level none",
+       &Session::run_freshness, {"off"}, true},
+      {".forcewrites", "[on|off]", "Show setting, or set all statements to be executed via /db/execute",
+       &Session::run_forcewrites, on_off},
+      {".bail", "[on|off]", "Show setting, or stop scripts at the first error", &Session::run_bail, on_off, true},
+      {".help", "", "Show this message", &Session::run_help, {}, false, "Example: .help import"},
+      {".exit", "", "Exit this program", &Session::run_exit},
+      {".quit", "", "Exit this program", &Session::run_exit},
+      {"exit", "", "", &Session::run_exit},
+      {"quit", "", "", &Session::run_exit},
+    });
+    return all;
+  }();
   return kCommands;
 }
 
@@ -182,14 +165,28 @@ namespace {
 
 std::string on_off(bool value) { return value ? "on\n" : "off\n"; }
 
-std::string help_line(std::string_view name, std::string_view arguments, std::string_view help) {
-  constexpr std::size_t kNameWidth = 46;
+// `.help COMMAND` explains those that occur in the command's arguments or choices.
+constexpr auto kTerms = std::to_array<std::pair<std::string_view, std::string_view>>({
+    {"POINT", "A POINT is latest, a time with a zone (2026-03-01T14:05:00Z), -15m, a log index, or before:INDEX."},
+    {"PERIOD", "A PERIOD is a length (2h), a time (14:30), a day (yesterday), or a range (yesterday 2pm to 3pm)."},
+    {"PERMISSION", "A PERMISSION is, for example, all, query (in main), execute@DATABASE or read@DATABASE:TABLE."},
+    {"--encoding", "The file can be UTF-8 or UTF-16, and gzip-compressed. For other encodings, pass --encoding NAME."},
+});
+
+// The arguments without the options in brackets.
+std::string required(std::string_view arguments) {
+  std::string text(arguments);
+  for (std::size_t at = 0; (at = text.find("[--")) != std::string::npos;) text.erase(at, text.find(']', at) + 2 - at);
+  return std::string(trimmed(text.substr(0, text.find(" | "))));
+}
+
+std::string help_line(std::string_view name, std::string_view arguments, std::string_view help, std::size_t width) {
   std::string line(name);
   if (!arguments.empty()) line.append(" ").append(arguments);
-  if (line.size() >= kNameWidth)
-    line.append("\n").append(kNameWidth, ' ');
+  if (line.size() >= width)
+    line.append("\n").append(width, ' ');
   else
-    line.append(kNameWidth - line.size(), ' ');
+    line.append(width - line.size(), ' ');
   return line.append(help) + "\n";
 }
 
@@ -283,12 +280,13 @@ void Session::execute(std::string_view text) {
 std::vector<std::string> Session::command_names() const {
   std::vector<std::string> names;
   for (const Command& command : commands())
-    if (command.listed) names.emplace_back(command.name);
+    if (!command.help.empty()) names.emplace_back(command.name);
   return names;
 }
 
 std::vector<std::string> Session::choices(std::string_view before) {
   const std::string name = lower_case(before.substr(0, before.find(' ')));
+  if (name == ".help") return command_names();
   if (concerns_users(name)) return user_choices(argument_words(before));
   if (name == ".app" && before.ends_with(" --for")) return {connect::kStackNames.begin(), connect::kStackNames.end()};
   const auto command = std::ranges::find(commands(), name, &Command::name);
@@ -359,23 +357,29 @@ void Session::run_once(const std::string& argument) {
 }
 
 void Session::run_help(const std::string& argument) {
-  std::string text, more;
+  const std::string wanted = lower_case(trimmed(argument, " \t.;"));
+  std::string list, explanation;
+  std::set<std::string> of_v10;
+  std::string_view task;
   for (const Command& command : commands()) {
-    if (!command.listed) continue;
-    (command.ours ? more : text) += help_line(command.name, command.arguments, command.help);
+    if (command.help.empty()) continue;
+    if (!command.ours) of_v10.insert(help_line(command.name, command.arguments, command.help, 46));
+    if (std::exchange(task, command.task) != command.task) list.append(list.empty() ? "" : "\n").append(task) += ":\n";
+    list += help_line("  " + std::string(command.name), required(command.arguments), command.help, 36);
+    if (command.name.substr(1) != wanted.substr(0, wanted.find(' '))) continue;
+    explanation += (explanation.empty() ? "" : "\n") + help_line(command.name, command.arguments, command.help, 4);
+    if (!command.details.empty()) explanation.append(command.details) += '\n';
+    for (const auto& [term, meaning] : kTerms)
+      if (command.arguments.find(term) != std::string_view::npos || std::ranges::count(command.choices, term) > 0)
+        explanation.append(meaning) += '\n';
   }
-  print(text);
+  if (!explanation.empty()) return print(explanation);
   // Scripts that read the help of rqlite v10 get that text alone.
-  if (settings_.style == Style::Piped && argument != "all") return;
-  print("\nAdditional commands:\n" + more +
-        "\n"
-        "Input files can be UTF-8 or UTF-16, and gzip-compressed. For other encodings, pass\n"
-        "--encoding NAME to .read, .import, .restore or .app add.\n"
-        "A POINT is latest, a time with a zone (2026-03-01T14:05:00Z), -15m, a log index, or before:INDEX.\n"
-        "A PERMISSION is, for example, all, query (in main), execute@DATABASE or read@DATABASE:TABLE.\n"
-        "Additional output modes: box, table, markdown, html, insert [TABLE], tabs, list, csv-exact.\n"
-        "A statement can span lines. It ends at a semicolon, or at the end of a line if it is complete.\n"
-        "Press Tab to complete commands and names.\n");
+  if (settings_.style == Style::Piped && wanted != "all") return print(joined(of_v10, ""));
+  print(list +
+        "\n.help COMMAND explains one command and its options. Press Tab to complete commands and names.\n"
+        "A statement can span lines. It ends at a semicolon, or at the end of a line if it is complete.\n");
+  if (!wanted.empty() && wanted != "all") note("there is no command ." + wanted);
 }
 
 void Session::run_show(const std::string&) {
