@@ -6,6 +6,7 @@ RQ_LONG=1 adds the tests that wait for a timeout of the server.
 
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -80,14 +81,17 @@ def test_an_outage_within_the_backlog_loses_nothing():
 
 def test_a_sync_continues_on_the_next_leader():
     with archiving_cluster(3, kind="s3", interval="1m") as (cluster, archive, model), ThreadPoolExecutor() as pool:
+        dropped = []  # a former leader retries its upload, which must not be caught in place of the new one
         for case in ("on the leader", "on a follower", "after a crash"):
             leader, (successor, other) = cluster.leader(), cluster.followers()
-            with Blockade(archive.store, "PUT", "/log/") as blockade:
+            pattern = "^" + "".join(f"(?!{re.escape(target)})" for target in dropped) + ".*/log/"
+            with Blockade(archive.store, "PUT", pattern) as blockade:
                 index = model.write(leader, insert(case))
                 synced = pool.submit(sync, leader if case == "on the leader" else other)
                 blockade.wait_caught()  # the sync has begun, because the interval has not passed
                 blockade.drop()
                 blockade.admit_new_requests()
+                dropped += blockade.caught
                 if case == "after a crash":
                     leader.kill()
                 else:
