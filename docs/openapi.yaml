@@ -504,6 +504,88 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NoHistory"}
         "503": {$ref: "#/components/responses/HistoryUnavailable"}
+  /db/history/writes:
+    get:
+      operationId: listWrites
+      summary: List recent writes
+      externalDocs: {url: "reference/http.md#dbhistorywrites"}
+      tags: [backup]
+      x-permissions: [[backup]]
+      parameters:
+        - $ref: "#/components/parameters/writes_from"
+        - $ref: "#/components/parameters/writes_to"
+        - $ref: "#/components/parameters/writes_user"
+        - $ref: "#/components/parameters/writes_table"
+        - $ref: "#/components/parameters/writes_text"
+        - $ref: "#/components/parameters/writes_limit"
+        - $ref: "#/components/parameters/cancel_key"
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/redirect"
+      responses:
+        "200": {$ref: "#/components/responses/Writes"}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400": {$ref: "#/components/responses/UndoError"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "404": {$ref: "#/components/responses/UndoError"}
+        "409": {$ref: "#/components/responses/UndoError"}
+        "503": {$ref: "#/components/responses/HistoryUnavailable"}
+  /db/history/undo/preview:
+    get:
+      operationId: previewUndo
+      summary: Show what an undo would change
+      externalDocs: {url: "reference/http.md#dbhistoryundo"}
+      tags: [backup]
+      x-permissions: [[backup]]
+      parameters:
+        - $ref: "#/components/parameters/undo_id"
+        - $ref: "#/components/parameters/skip_conflicts"
+        - $ref: "#/components/parameters/trust_keys"
+        - $ref: "#/components/parameters/skip_tables"
+        - $ref: "#/components/parameters/undo_unproven"
+        - $ref: "#/components/parameters/writes_user"
+        - $ref: "#/components/parameters/writes_table"
+        - $ref: "#/components/parameters/writes_text"
+        - $ref: "#/components/parameters/writes_limit"
+        - $ref: "#/components/parameters/cancel_key"
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/redirect"
+      responses:
+        "200": {$ref: "#/components/responses/Undo"}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400": {$ref: "#/components/responses/UndoError"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "404": {$ref: "#/components/responses/UndoError"}
+        "409": {$ref: "#/components/responses/UndoError"}
+        "503": {$ref: "#/components/responses/HistoryUnavailable"}
+  /db/history/undo:
+    post:
+      operationId: undoWrites
+      summary: Undo one write or a range, and keep all others
+      externalDocs: {url: "reference/http.md#dbhistoryundo"}
+      tags: [backup]
+      x-permissions: [[backup, load]]
+      parameters:
+        - $ref: "#/components/parameters/undo_id"
+        - $ref: "#/components/parameters/skip_conflicts"
+        - $ref: "#/components/parameters/trust_keys"
+        - $ref: "#/components/parameters/skip_tables"
+        - $ref: "#/components/parameters/undo_unproven"
+        - $ref: "#/components/parameters/writes_user"
+        - $ref: "#/components/parameters/writes_table"
+        - $ref: "#/components/parameters/writes_text"
+        - $ref: "#/components/parameters/writes_limit"
+        - $ref: "#/components/parameters/cancel_key"
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/redirect"
+      responses:
+        "200": {$ref: "#/components/responses/Undo"}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400": {$ref: "#/components/responses/UndoError"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/UndoError"}
+        "409": {$ref: "#/components/responses/UndoError"}
+        "503": {$ref: "#/components/responses/HistoryUnavailable"}
   /db/history/restore:
     post:
       operationId: restoreHistory
@@ -1260,7 +1342,7 @@ paths:
       summary: Cancel the request that has this cancel_key
       externalDocs: {url: "reference/http.md#post-activityinterrupt"}
       tags: [activity]
-      x-permissions: [[execute], [load]]
+      x-permissions: [[execute], [load], [backup]]
       parameters:
         - $ref: "#/components/parameters/cancel_key"
       responses:
@@ -1739,6 +1821,62 @@ components:
       in: header
       description: Like `min_index`. The higher of the two is used.
       schema: {$ref: "#/components/schemas/Index"}
+    writes_from:
+      name: from
+      in: query
+      description: The point at which the search begins; by default `-1h`.
+      schema: {type: string}
+    writes_to:
+      name: to
+      in: query
+      description: The point at which it ends; by default `latest`.
+      schema: {type: string}
+    writes_user:
+      name: user
+      in: query
+      description: Only the writes of this user.
+      schema: {type: string}
+    writes_table:
+      name: table
+      in: query
+      description: Only requests with a statement whose target is this table.
+      schema: {type: string}
+    writes_text:
+      name: text
+      in: query
+      description: Only requests with a statement that has all these words, in its SQL or values.
+      schema: {type: string}
+    writes_limit:
+      name: limit
+      in: query
+      description: The most writes to list, and the most rows of each table and kind.
+      schema: {type: integer, minimum: 1, maximum: 1000, default: 20}
+    undo_id:
+      name: id
+      in: query
+      required: true
+      description: The ID of a write, or a range with both ends.
+      schema: {type: string, examples: ["8812.3", 8812.3..8850]}
+    skip_conflicts:
+      name: skip_conflicts
+      in: query
+      description: Leave the rows in conflict, and undo the rest.
+      schema: {$ref: "#/components/schemas/Switch"}
+    trust_keys:
+      name: trust_keys
+      in: query
+      description: Treat rows with the same key as the same row.
+      schema: {$ref: "#/components/schemas/Switch"}
+    skip_tables:
+      name: skip_tables
+      in: query
+      description: Comma-separated tables to leave as they are.
+      schema: {type: string}
+    undo_unproven:
+      name: unproven
+      in: query
+      description: Accept a replay that cannot be proven.
+      schema: {$ref: "#/components/schemas/Switch"}
     cancel_key:
       name: cancel_key
       in: query
@@ -1992,6 +2130,21 @@ components:
       description: The request conflicts with the state of a database, or exceeds a limit.
       content:
         text/plain: {schema: {type: string}}
+    Writes:
+      description: The writes that match.
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/Writes"}}
+    Undo:
+      description: What the selected writes changed. With `raft_index`, that has been reversed.
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/Undo"}}
+    UndoError:
+      description: >-
+        Nothing was changed. A parameter is wrong, or the write cannot be reversed (400); it is not in the archive, or
+        the leader runs without `-history` (404); or later writes conflict with the undo (409).
+      content:
+        application/json: {schema: {anyOf: [{$ref: "#/components/schemas/HistoryError"}, {$ref: "#/components/schemas/Undo"}]}}
+        text/plain: {schema: {type: string}}
     NoHistory:
       description: The leader runs without `-history`.
       content:
@@ -2172,6 +2325,78 @@ components:
       properties:
         index: {$ref: "#/components/schemas/Index"}
         time: {type: string, format: date-time}
+    Write:
+      type: object
+      required: [id, time, user, tables, statements, omitted_statements, similar, stopped]
+      properties:
+        id: {type: string}
+        time: {type: string, format: date-time}
+        user: {type: string}
+        tables: {type: array, description: Up to ten., items: {type: string}}
+        statements: {type: array, description: "Up to three, abridged, with their values.", items: {type: string}}
+        omitted_statements: {type: integer}
+        similar: {type: integer, description: The earlier requests of the same kind that it stands for.}
+        stopped: {type: boolean, description: It was canceled or timed out.}
+    Writes:
+      type: object
+      required: [writes, matches, omitted_kinds, searched, notes]
+      properties:
+        writes: {type: array, description: Oldest first., items: {$ref: "#/components/schemas/Write"}}
+        matches: {type: integer, description: "The number of selected requests, listed or not."}
+        omitted_kinds: {type: integer, description: The kinds of request for which `limit` has left no room.}
+        range: {type: string, description: "The IDs of the first and last match, as a value of `id`."}
+        notes: {type: array, items: {type: string}}
+        searched: {type: integer, description: The number of writes in the period.}
+    RowReasons:
+      type: array
+      items:
+        type: object
+        required: [table, row, reason]
+        properties: {table: {type: string}, row: {type: string}, reason: {type: string}}
+    Undo:
+      type: object
+      required: [writes, matches, range, tables, conflicts, warnings, other_changes, notes]
+      properties:
+        writes: {type: array, description: Oldest first., items: {$ref: "#/components/schemas/Write"}}
+        matches: {type: integer, description: "The number of selected requests, listed or not."}
+        omitted_kinds: {type: integer, description: The kinds of request for which `limit` has left no room.}
+        range: {type: string, description: "The IDs of the first and last match, as a value of `id`."}
+        notes: {type: array, items: {type: string}}
+        index: {$ref: "#/components/schemas/Index"}
+        time: {type: string, format: date-time}
+        last: {$ref: "#/components/schemas/Point"}
+        checked: {$ref: "#/components/schemas/Point"}
+        requests: {type: integer}
+        kept: {type: integer, description: The other requests in the log entry or the range.}
+        tables:
+          type: array
+          items:
+            type: object
+            required: [name, inserted, updated, deleted, conflicts, warnings, rows]
+            properties:
+              name: {type: string}
+              inserted: {type: integer}
+              updated: {type: integer}
+              deleted: {type: integer}
+              conflicts: {type: integer}
+              warnings: {type: integer}
+              rows:
+                type: array
+                items:
+                  type: object
+                  required: [change, row, values]
+                  properties:
+                    change: {type: string, enum: [inserted, updated, deleted]}
+                    row: {type: string}
+                    values: {type: string}
+        conflicts: {$ref: "#/components/schemas/RowReasons"}
+        warnings: {$ref: "#/components/schemas/RowReasons"}
+        other_changes: {type: array, items: {type: string}}
+        problem: {type: string, description: Present if the undo cannot be applied as it is.}
+        error: {type: string}
+        effect: {type: string, enum: [none]}
+        raft_index: {$ref: "#/components/schemas/Index"}
+        skipped: {type: array, description: Rows that came into conflict while it was applied., items: {type: string}}
     History:
       type: object
       required: [timeline, ranges, archived, restorable, unrestorable_seconds, restores, error]
@@ -2203,6 +2428,11 @@ components:
             last_success_time: {type: string, format: date-time}
             last_duration_ms: {type: integer, format: int64}
             last_index: {$ref: "#/components/schemas/Index"}
+        undo:
+          type: object
+          description: Present while an undo is planned or applied.
+          required: [phase, done, total]
+          properties: {phase: {type: string}, done: {type: integer}, total: {type: integer}}
         base_upload:
           type: object
           description: Present while a base backup is being uploaded. In bytes.

@@ -214,6 +214,7 @@ def test_query_parameters_are_those_that_the_server_parses():
     parsed -= {"retries"}  # has no effect
     parsed |= {"seconds"}  # the profiler parses it
     parsed |= {"at", "timeline", "unproven", "no_undo", "dry_run"}  # call_history() shows that the route accepts them
+    parsed |= {"id", "user", "table", "text", "skip_conflicts", "skip_tables", "trust_keys"}  # likewise
     parsed |= {"backup", "empty"}  # likewise tests/cluster/rebuild_test.py
     parsed |= {"after", "limit", "force"}  # likewise call_databases()
     parsed |= {"from", "to"}  # /activity/slow parses them
@@ -312,6 +313,13 @@ def call_activity(client):
 def call_history(client):
     index = client.call("execute", "?raft_index=true", ["INSERT INTO t VALUES(1)"])["raft_index"]
     timeline = client.call("syncHistory", "?timeout=30s&pretty=true")["timeline"]
+    wrong = client.call("execute", "?raft_index=true", ["INSERT INTO t VALUES(2)"])["raft_index"]
+    assert client.call("listWrites", "?from=-1h&to=latest&user=&table=t&text=insert+2&limit=5")["range"] == str(wrong)
+    query = f"?id={wrong}&skip_conflicts=false&trust_keys=true&skip_tables=&unproven=true"
+    assert client.call("previewUndo", query)["tables"][0]["rows"]
+    assert client.call("undoWrites", query)["raft_index"] > wrong
+    assert client.call("undoWrites", query, status=409)["conflicts"]
+    client.call("previewUndo", "?id=first", status=400)
     client.call("restoreHistory", "?at=latest&dry_run=true&pretty=true")
     query = f"?at={index}&timeline={timeline}&unproven=true&no_undo=true"
     undo = client.call("restoreHistory", query)["undo"]

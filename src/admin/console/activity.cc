@@ -71,7 +71,7 @@ Activity::Activity(database::Node& node, http::Api& api, Members& members, Recor
   api.add({"/activity/interrupt",
            http::Match::Exact,
            {"POST"},
-           {"execute", "load"},
+           {"execute", "load", "backup"},
            [this](http::Call& call) {
              if (!refuses(call)) interrupt(call);
            },

@@ -81,8 +81,8 @@ constexpr std::array kAccountedFor = {"activity",
                                       "staging",
                                       "token-uses",
                                       "trash"};
-constexpr std::array kWorkDirectories = {"history-restore", "history-rewind", "history-verify", "load-trial",
-                                         "restore"};
+constexpr std::array kWorkDirectories = {"history-restore", "history-rewind", "history-undo",
+                                         "history-verify",  "load-trial",     "restore"};
 constexpr std::array kCopyPrefixes = {"before-upgrade-", ledger::kDatabaseFile, "import.", "pre-import", "quarantine-"};
 
 Result<std::vector<std::string>> names_in(io::Disk& disk, const std::string& dir) {

@@ -19,7 +19,15 @@ constexpr std::string_view kSchemaName = "sqlite_schema";
 std::optional<std::string> subject_of(std::string_view statement) {
   constexpr std::array kKeywords = {"unique", "virtual", "table", "view", "index", "trigger", "into", "from"};
   TokenCursor tokens(statement);
-  if (tokens.take("with")) return std::nullopt;
+  if (tokens.take("with")) {
+    do {
+      while (!tokens.at_end() && !tokens.take("as")) tokens.advance();
+      while (!tokens.at_end() && !tokens.take("(")) tokens.advance();
+      do tokens.take_element();
+      while (tokens.take(","));
+      tokens.take(")");
+    } while (tokens.take(","));
+  }
   tokens.advance();
   if (tokens.take("or")) tokens.advance();
   if (!tokens.take("temp")) tokens.take("temporary");
@@ -39,6 +47,13 @@ bool is_query(const StatementFacts& facts) {
 }
 
 }  // namespace
+
+std::optional<std::string> target_of(const StatementFacts& facts) {
+  constexpr std::array kVerbs = {Verb::Create,  Verb::Alter,  Verb::Drop,  Verb::Insert,
+                                 Verb::Replace, Verb::Update, Verb::Delete};
+  const Verb verb = facts.verb == Verb::With ? verb_after_with(facts.text) : facts.verb;
+  return facts.explain || std::ranges::find(kVerbs, verb) == kVerbs.end() ? std::nullopt : subject_of(facts.text);
+}
 
 ChangedTables::ChangedTables(Connection& connection)
     : connection_(connection), uses_(connection, TableUses::Place::Log) {
@@ -74,7 +89,7 @@ void ChangedTables::add(std::string_view sql) {
 void ChangedTables::add_data_change(std::string_view statement) {
   if (++compiled_ <= kCompiledMax && connection_.prepare(statement, Connection::Reuse::Fresh))
     return tables_.add(uses_.of(statement).written);
-  const std::optional<std::string> name = subject_of(statement);
+  const std::optional<std::string> name = TokenCursor(statement).take("with") ? std::nullopt : subject_of(statement);
   name ? tables_.add(*name) : tables_.add_all();
 }
 

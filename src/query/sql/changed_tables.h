@@ -8,13 +8,19 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
+#include <string>
 #include <string_view>
 
 #include "sql/connection.h"
+#include "sql/statement_facts.h"
 #include "sql/table_set.h"
 #include "sql/table_use.h"
 
 namespace rq::sql {
+
+// The table or other object that a statement names to change it. It compiles nothing.
+std::optional<std::string> target_of(const StatementFacts& facts);
 
 // Collects what the texts of one write change, also through triggers and the actions of foreign keys. The connection
 // must outlive it, and enforces foreign keys meanwhile, because the write may have its own setting.

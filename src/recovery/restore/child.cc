@@ -79,14 +79,18 @@ bool read_lines(int fd, std::string& pending, const std::function<void(std::stri
 }
 
 Result<int> supervise(pid_t pid, int output, const std::atomic<bool>& stopping,
-                      const std::function<void(std::string_view)>& on_line) {
+                      const std::function<void(std::string_view)>& on_line, const WorkerWatch& watch) {
   std::string pending;
+  Result<> watched;
   for (int polls_since_stop = 0;; polls_since_stop += stopping ? 1 : 0) {
     if (polls_since_stop == 1) ::kill(pid, SIGTERM);
     if (polls_since_stop == kPollsUntilKill && output >= 0) ::kill(pid, SIGKILL);
+    if (watch && watched) watched = watch(pid);
+    if (!watched) ::kill(pid, SIGKILL);
     if (output >= 0 && read_lines(output, pending, on_line)) continue;
     int status = 0;
     const pid_t ended = ::waitpid(pid, &status, output >= 0 ? 0 : WNOHANG);
+    if (ended == pid && !watched) return fail(watched.error());
     if (ended == pid) return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
     if (ended < 0 && errno != EINTR) return system_failure("cannot wait for a process");
     ::poll(nullptr, 0, kPollMs);
@@ -96,19 +100,19 @@ Result<int> supervise(pid_t pid, int output, const std::atomic<bool>& stopping,
 }  // namespace
 
 Result<int> run_worker(const std::vector<std::string>& arguments, const std::atomic<bool>& stopping,
-                       const std::function<void(std::string_view)>& on_line) {
+                       const std::function<void(std::string_view)>& on_line, const WorkerWatch& watch) {
   std::array<int, 2> pipe{};
   if (::pipe2(pipe.data(), O_CLOEXEC) != 0) return system_failure("cannot create a pipe");
   const Result<pid_t> pid = start(arguments, pipe[1]);
   ::close(pipe[1]);
-  Result<int> status = pid ? supervise(*pid, pipe[0], stopping, on_line) : fail(pid.error());
+  Result<int> status = pid ? supervise(*pid, pipe[0], stopping, on_line, watch) : fail(pid.error());
   ::close(pipe[0]);
   return status;
 }
 
 Result<int> run_node(const std::vector<std::string>& arguments, const std::atomic<bool>& stopping) {
   RQ_TRY(const pid_t pid, start(arguments, -1));
-  return supervise(pid, -1, stopping, nullptr);
+  return supervise(pid, -1, stopping, nullptr, nullptr);
 }
 
 }  // namespace rq::restore

@@ -15,9 +15,11 @@
 namespace rq::restore {
 
 // A worker yields the CPU to this process, and is the first to be killed when memory runs out. `on_line` receives its
-// standard output and standard error.
+// standard output and standard error. `watch` is called every few milliseconds; its error kills the worker, and is
+// returned.
+using WorkerWatch = std::function<Result<>(int pid)>;
 Result<int> run_worker(const std::vector<std::string>& arguments, const std::atomic<bool>& stopping,
-                       const std::function<void(std::string_view)>& on_line);
+                       const std::function<void(std::string_view)>& on_line, const WorkerWatch& watch = {});
 
 // A node shares the output of this process. It inherits no RQLITED_* variable, which could make it join a real cluster.
 Result<int> run_node(const std::vector<std::string>& arguments, const std::atomic<bool>& stopping);

@@ -108,10 +108,12 @@ void HistoryService::stop() {
   storage_->cancel();
   syncs_.stop();
   rewinds_.stop();
+  undo_.stop();
 }
 
 void HistoryService::serve(const pb::HistoryRequest& request, const Respond& respond) {
   if (request.kind() == pb::HistoryRequest::RESTORE) return begin_restore(request, respond);
+  if (is_about_writes(request)) return undo_.serve(request, respond);
   if (request.kind() != pb::HistoryRequest::SYNC) return respond(show());
   if (store_.held() && store_.is_untouched())
     return respond(
@@ -140,6 +142,7 @@ pb::HistoryResponse HistoryService::show() const {
   if (!status.damage.empty()) tree["damage"] = status.damage;
   if (status.needs_timeline_id) tree["needs_timeline_id"] = true;
   if (verifier_ != nullptr) verifier_->status(tree);
+  undo_.status(tree);
   if (status.base_upload) {
     tree["base_upload"]["done"] = status.base_upload->done;
     tree["base_upload"]["total"] = status.base_upload->total;

@@ -16,6 +16,7 @@
 #include "history/archiver.h"
 #include "restore/catalog_archiver.h"
 #include "restore/restorer.h"
+#include "restore/undo_service.h"
 #include "restore/verifier.h"
 
 namespace rq::restore {
@@ -37,10 +38,11 @@ class HistoryService {
   // `storage` is this object's own. `stopping` must be set before stop(). `catalog` is null except in `main`, and
   // `verifier` without -history-verify-int.
   HistoryService(database::Node& node, store::Store& store, history::Archiver& archiver,
-                 std::unique_ptr<archive::Storage> storage, Restorer restorer, const std::atomic<bool>& stopping,
-                 CatalogArchiver* catalog, const Verifier* verifier)
-      : node_(node), store_(store), archiver_(archiver), storage_(std::move(storage)), restorer_(std::move(restorer)),
-        stopping_(stopping), catalog_(catalog), verifier_(verifier) {}
+                 std::unique_ptr<archive::Storage> storage, Restorer for_rewinds, Restorer for_undo,
+                 const std::atomic<bool>& stopping, CatalogArchiver* catalog, const Verifier* verifier)
+      : node_(node), store_(store), archiver_(archiver), storage_(std::move(storage)),
+        restorer_(std::move(for_rewinds)), stopping_(stopping), catalog_(catalog), verifier_(verifier),
+        undo_(node, store, archiver, std::move(for_undo), stopping) {}
 
   // Does not block. `respond` is called once, on any thread.
   void serve(const pb::HistoryRequest& request, const Respond& respond);
@@ -68,6 +70,7 @@ class HistoryService {
   const std::atomic<bool>& stopping_;
   CatalogArchiver* const catalog_;
   const Verifier* const verifier_;
+  UndoService undo_;
 
   mutable std::mutex mutex_;  // guards running_
   std::optional<Running> running_;

@@ -12,17 +12,18 @@
 
 namespace rq::restore {
 
-// The lines of `history restore -json` and `history verify -json -at`.
+// The lines of `history restore -json` and `history verify -json -at`, and of a command with -json and -limit.
 struct Restorer::Output {
   const Observer& progress;
   Restored restored = {};
   std::optional<history::Verified> verified = {};
   std::optional<Error> error = {};
+  std::string report = {};
 
   void read(std::string_view line) {
     const JsonDocument document(line);
     if (!document.is_object()) {
-      if (!error) log::warn("history", "restore: " + std::string(line));
+      if (!error && report.empty()) log::warn("history", "restore: " + std::string(line));
       return;
     }
     text::ConfigObject fields(document, "");
@@ -32,7 +33,10 @@ struct Restorer::Output {
                 value["total"].as<std::uint64_t>().value_or(0)});
     } else if (fields.find("error")) {
       const auto* const known = std::ranges::find(kErrorNames, text("code"), &ErrorName::name);
-      error = {known != kErrorNames.end() ? known->code : Errc::Corrupt, text("error")};
+      const Errc other = fields.flag("refused").value_or(false) ? Errc::BadRequest : Errc::Corrupt;
+      error = {known != kErrorNames.end() ? known->code : other, text("error")};
+    } else if (fields.find("writes")) {
+      report = line;
     } else if (const std::string result = text("result"); !result.empty()) {
       using enum history::Verified::Verdict;
       const history::Verified::Verdict not_ok = result == "unproven" ? Unproven : Failed;
@@ -46,22 +50,44 @@ struct Restorer::Output {
   }
 };
 
-Result<> Restorer::run_command(std::vector<std::string> arguments, const history::RestoreSource& source,
-                               Output& output) {
+Result<std::string> Restorer::make_directory() {
   clean();
   RQ_CHECK(store_.disk().make_dirs(directory_));
+  return directory_;
+}
+
+Result<> Restorer::run_command(std::vector<std::string> arguments, const history::RestoreSource& source,
+                               Output& output) {
+  RQ_CHECK(make_directory());
   output.progress({"base", 0, 0});
-  arguments.insert(arguments.end(),
-                   {"-json", "-config=" + archive_.config_file, "-database=" + archive_.database,
-                    "-timeline=" + id_text(source.timeline), "-at=" + std::to_string(source.index.value),
-                    "-extensions-path=" + options_.extensions_path,
-                    options_.extensions_trust ? "-extensions-trust=true" : "-extensions-trust=false"});
-  RQ_TRY(const int status, run_worker(arguments, stopping_, [&output](std::string_view line) { output.read(line); }));
+  arguments.push_back("-at=" + std::to_string(source.index.value));
+  return run_child(std::move(arguments), source.timeline, output, nullptr);
+}
+
+Result<> Restorer::run_child(std::vector<std::string> arguments, history::TimelineId timeline, Output& output,
+                             const WorkerWatch& watch) const {
+  const std::string command = arguments[1] == "verify" ? "restore" : arguments[1];
+  arguments.insert(arguments.end(), {"-json", "-config=" + archive_.config_file, "-database=" + archive_.database,
+                                     "-timeline=" + id_text(timeline)});
+  if (command != "log")
+    arguments.insert(arguments.end(),
+                     {"-extensions-path=" + options_.extensions_path,
+                      options_.extensions_trust ? "-extensions-trust=true" : "-extensions-trust=false"});
+  const auto on_line = [&output](std::string_view line) { output.read(line); };
+  RQ_TRY(const int status, run_worker(arguments, stopping_, on_line, watch));
   if (stopping_) return fail(Errc::Canceled);
   if (output.error) return fail(*output.error);
   if (status == 0 || output.verified) return {};
   return fail(Errc::Corrupt, "the process that replays the archive ended with status " + std::to_string(status) +
-                                 "; see the node's log, or run `rqlited history restore` on another machine");
+                                 "; see the node's log, or run `rqlited history " + command + "` on another machine");
+}
+
+Result<std::string> Restorer::report(std::vector<std::string> arguments, history::TimelineId timeline,
+                                     const Observer& progress, const WorkerWatch& watch) const {
+  Output output{progress};
+  RQ_CHECK(run_child(std::move(arguments), timeline, output, watch));
+  if (output.report.empty()) return fail(Errc::Corrupt, "the process that reads the archive has reported no result");
+  return std::move(output.report);
 }
 
 Result<history::Verified> Restorer::verify(const history::RestoreSource& source, const Observer& progress) {

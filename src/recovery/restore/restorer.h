@@ -14,6 +14,7 @@
 #include "command/command.pb.h"
 #include "config/options.h"
 #include "history/verify.h"
+#include "restore/child.h"
 #include "store/store.h"
 
 namespace rq::restore {
@@ -50,11 +51,18 @@ class Restorer {
   Result<Restored> run(const history::RestoreSource& source, bool allow_unproven, const Observer& progress);
   // Restores the state only to find out whether that works, and leaves no file. It has no marks. The same errors.
   Result<history::Verified> verify(const history::RestoreSource& source, const Observer& progress);
-  void clean();  // removes the file of run(), and whatever else is left
+  // Runs `history log` or `history undo` with -limit, and returns its JSON. It does not use the directory, so several
+  // may run at once. The same errors, those of `watch`, and Errc::BadRequest if the command refuses.
+  Result<std::string> report(std::vector<std::string> arguments, history::TimelineId timeline, const Observer& progress,
+                             const WorkerWatch& watch) const;
+  Result<std::string> make_directory();  // returns its path; it is empty
+  void clean();                          // removes the file of run(), and whatever else is left
 
  private:
   struct Output;
   Result<> run_command(std::vector<std::string> arguments, const history::RestoreSource& source, Output& output);
+  Result<> run_child(std::vector<std::string> arguments, history::TimelineId timeline, Output& output,
+                     const WorkerWatch& watch) const;
 
   const Archive archive_;
   const std::string directory_;

@@ -18,7 +18,7 @@ $2;
 CREATE TABLE temp.rq_undo_counts(correct);
 CREATE TABLE temp.rq_undo_skipped(name, n, row_group, label, reason, PRIMARY KEY(name, n));
 CREATE TEMP TRIGGER rq_undo_report BEFORE INSERT ON rq_undo_checks WHEN typeof(new.problem) = 'text' BEGIN
-  SELECT RAISE(ABORT, 'nothing was undone: ' || new.problem || '; run rqlited history undo again for details');
+  SELECT RAISE(ABORT, 'nothing was undone: ' || new.problem || '; plan the undo again for details');
 END;
 )";
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "undo/examples.h"
 #include "undo/rehearsal.h"
 #include "undo/repeated_values.h"
 #include "undo/script.h"
@@ -18,6 +19,10 @@ Result<Report> plan_and_write(const Options& options, const Sink& sink) {
     report.notes.emplace_back("some later writes could not be replayed, so a change of any column is a conflict");
   if (options.trace->has_gap())
     report.notes.emplace_back("writes that could not be replayed may have set rows to the same values again");
+  for (TableChange& change : plan.tables) {
+    if (options.examples == 0) break;
+    RQ_TRY(change.summary.examples, example_rows(workspace, change, options.examples));
+  }
   RQ_CHECK(assign_groups(workspace, plan));
   RQ_TRY(const Steps steps, make_steps(workspace, plan, report));
   RQ_CHECK(rehearse(workspace, plan, steps, report));

@@ -29,14 +29,20 @@ struct Options {
   bool trust_keys = false;                                 // rows with the same key are the same row
   bool foreign_keys = false, case_sensitive_like = false;  // the cluster's settings
   std::uint32_t edition = 1;                               // of the database
+  std::size_t examples = 0;                                // see example_rows()
   const sql::Cancellation* cancellation = nullptr;
   Trace* trace = nullptr;  // required: of all writes from `before` to `present`
+};
+
+struct ChangedRow {
+  std::string change, row, values;  // "updated", "id=7", "price: 10 -> 0"
 };
 
 // What the write did to the rows of a table, and how many of them a later write prevents from being reversed.
 struct TableSummary {
   std::string name;
   std::int64_t inserted = 0, updated = 0, deleted = 0, conflicts = 0;
+  std::vector<ChangedRow> examples = {};
 };
 
 inline constexpr const char* kMayBeReplaced = "may have been replaced by a new row with this key";  // ends a reason

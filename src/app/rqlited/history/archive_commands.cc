@@ -9,11 +9,13 @@
 #include "app/rqlited/history/database_list.h"
 #include "app/rqlited/history/write_text.h"
 #include "base/go_text.h"
+#include "base/json_writer.h"
 #include "history/inventory.h"
 #include "history/maintenance.h"
 #include "history/proposals.h"
 #include "history/requests.h"
 #include "history/rules.h"
+#include "history/write_list.h"
 #include "restore/history_json.h"
 #include "restore/history_source.h"
 
@@ -74,6 +76,15 @@ class LogPrinter {
 
   bool has_printed() const { return has_printed_; }
 
+  Result<> print_list() {
+    if (!command_.flags.json) return command_.print(list_.listed().empty() ? "no write matches" : list_text(list_));
+    JsonTree tree;
+    list_.put(tree);
+    tree["searched"] = searched_;
+    tree["notes"].set_raw(json_strings(command_.warnings()));
+    return command_.print(restore::json_of(tree));
+  }
+
   Result<> print(const Timeline& timeline) {
     const Point end = Point::at(timeline.tail.end.index);
     const auto concrete = [&end](const Point& point) { return point.kind == Point::Kind::Latest ? end : point; };
@@ -82,6 +93,9 @@ class LogPrinter {
     std::uint64_t segment = timeline.bases.empty() ? 0 : timeline.bases.front().segment;
     for (const history::BaseName& base : timeline.bases)
       if (is_before(base.mark, from)) segment = base.segment;
+    if (command_.flags.limit != 0 && !timeline.bases.empty() && !is_before(timeline.bases.front().mark, from))
+      command_.warn("the archive begins at " + describe(timeline.bases.front().mark) +
+                    ", so earlier writes cannot be listed or undone");
     bool begun = false;
     history::Cursor cursor(command_.reader, timeline, segment, history::Cursor::Purpose::Search);
     while (!command_.canceled()) {
@@ -107,7 +121,10 @@ class LogPrinter {
     if (const pb::HistoryEvent* const barrier = entry.barrier()) {
       const std::string text = "-- " + history::describe(*barrier);
       const pb::Author author = history::control_proposal(entry.group).load_image().author();
-      if (!is_wanted(author) || !RE2::PartialMatch(text, pattern_)) return {};
+      const history::WriteFilter::Options& wanted = command_.flags.wanted;
+      if (!(wanted.user.empty() || wanted.user == author.user()) || !(wanted.table + wanted.text).empty() ||
+          !RE2::PartialMatch(text, pattern_) || command_.flags.limit != 0)
+        return {};
       return line(text + author_comment(author),
                   R"("event":")" + std::string(history::kind_of(*barrier)) + "\"" + history::author_members(author));
     }
@@ -116,7 +133,12 @@ class LogPrinter {
     const Matches shown = ::isatty(STDOUT_FILENO) == 1 ? Matches::First : Matches::All;
     for (std::size_t i = 0; i < writes.size(); ++i) {
       const history::Write& write = writes[i];
-      if (!is_wanted(write.request.author()) || !request_matches(write.request, pattern_)) continue;
+      ++searched_;
+      if (!command_.flags.filter.selects(write.request) || !request_matches(write.request, pattern_)) continue;
+      if (command_.flags.limit != 0) {
+        if (write.request.maintenance() == 0) list_.add(entry.mark, writes, i);
+        continue;
+      }
       if (command_.flags.json) {
         const std::string number = writes.size() > 1 ? ",\"request\":" + std::to_string(i + 1) : "";
         RQ_CHECK(line({}, history::json_members(write) + number));
@@ -128,12 +150,10 @@ class LogPrinter {
     return {};
   }
 
-  bool is_wanted(const pb::Author& author) const {
-    return command_.flags.user.empty() || author.user() == command_.flags.user;
-  }
-
   HistoryCommand& command_;
   const RE2& pattern_;
+  history::WriteList list_{command_.flags.filter, command_.flags.limit};
+  std::uint64_t searched_ = 0;
   bool has_printed_ = false;
 };
 
@@ -203,14 +223,16 @@ Result<int> history_log(HistoryCommand& command) {
     if (from && from->kind == Point::Kind::Index && from->index > timeline.tail.end.index)
       return fail(history::not_restorable(timeline, *from));
     for (const std::string& warning : restore::warnings_about(timeline)) command.warn(warning);
-    if (timelines.size() > 1) {
+    if (timelines.size() > 1 && command.flags.limit == 0) {
       const std::string id = id_text(timeline.id);
       RQ_CHECK(command.print(command.flags.json ? R"({"timeline":")" + id + "\"}" : "-- timeline " + id));
     }
     RQ_CHECK(printer.print(timeline));
   }
-  if (printer.has_printed()) return 0;
-  if (!command.flags.user.empty()) command.warn("found no such write by the user " + command.flags.user);
+  if (command.flags.limit != 0) RQ_CHECK(printer.print_list());
+  const std::string& user = command.flags.wanted.user;
+  if (!printer.has_printed() && command.flags.limit == 0 && !user.empty())
+    command.warn("found no such write by the user " + user);
   return 0;
 }
 

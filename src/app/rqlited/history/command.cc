@@ -107,6 +107,7 @@ Result<> HistoryCommand::print(const std::string& line) {
 
 void HistoryCommand::warn(const std::string& text) {
   clear_progress();
+  warnings_.push_back(text);
   (void)std::fprintf(stderr, "warning: %s\n", text.c_str());
 }
 

@@ -9,10 +9,12 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "archive/catalog_files.h"
 #include "archive/storage.h"
 #include "history/replay.h"
+#include "history/write_filter.h"
 #include "io/posix_disk.h"
 #include "restore/history_source.h"
 
@@ -23,9 +25,12 @@ struct HistoryFlags {
   std::string database;  // empty: `main`
   bool names_database = false;
   bool json = false, unproven = false, each_entry = false, extensions_trust = false;
-  std::string user, skip_tables;
+  std::string skip_tables;
+  history::WriteFilter::Options wanted;
+  history::WriteFilter filter;  // of those
+  std::optional<history::WriteRange> ids;
   bool full = false, skip_conflicts = false, trust_keys = false;
-  std::uint64_t index = 0, request = 0;  // 0: not given
+  std::uint64_t index = 0, request = 0, limit = 0;  // 0: not given
   history::TimelineId timeline;
   std::optional<history::Point> at, from, to;
 };
@@ -62,6 +67,7 @@ class HistoryCommand {
 
   Result<> print(const std::string& line);  // Errc::Closed: standard output is not writable
   void warn(const std::string& text);
+  const std::vector<std::string>& warnings() const { return warnings_; }
   void warn_of_other_databases();  // if there are any, and the command means `main` only by default
   const std::atomic<bool>& canceled() const { return canceled_; }
 
@@ -78,6 +84,7 @@ class HistoryCommand {
   const archive::HistoryConfig config_;
   std::atomic<bool>& canceled_;
   std::string scratch_;
+  std::vector<std::string> warnings_;
   bool json_progress_ = false, progress_shown_ = false;
   const bool terminal_ = ::isatty(STDERR_FILENO) == 1;
   SteadyTime progress_at_ = clock.now();  // when it was shown last

@@ -31,14 +31,14 @@ struct Subcommand {
 constexpr std::array kSubcommands = {
     Subcommand{"list", "", "Show the timelines, their restorable ranges, loads, restores and databases", " ",
                " timeline json ", history_list},
-    Subcommand{"log", " [-from POINT] [-to POINT] [-match REGEX] [-user NAME]", "Print the archived write requests",
-               " ", " timeline json from to match user full ", history_log},
+    Subcommand{"log", " [-from POINT] [-to POINT] [-text WORDS] [-user NAME]", "Print the archived write requests",
+               " ", " timeline json from to match user table text full limit ", history_log},
     Subcommand{"find", " -from POINT -when SQL", "Find the first entry after which a query is true", " from when ",
                " timeline json to each-entry unproven tmp-dir extensions-path extensions-trust ", history_find},
-    Subcommand{"undo", " {-index N | -from POINT [-to POINT] [-match REGEX] [-user NAME]} [-o FILE]",
+    Subcommand{"undo", " {-id ID[..ID] | -from POINT [-to POINT]} [-text WORDS] [-user NAME] [-o FILE]",
                "Write the SQL that reverses one write, or a range, and keeps all others", " ",
                " timeline json o index from to match user request skip-conflicts skip-tables unproven extensions-path "
-               "extensions-trust trust-keys ",
+               "extensions-trust trust-keys id table text limit ",
                history_undo},
     Subcommand{"restore", " -at POINT -o FILE", "Write a past state to a new SQLite file", " at o ",
                " timeline json unproven extensions-path extensions-trust ", history_restore},
@@ -77,7 +77,7 @@ bool lists(std::string_view names, std::string_view name) {
 
 // The flags that are parsed further.
 struct Texts {
-  std::string database, timeline, at, from, to;
+  std::string database, timeline, at, from, to, id;
 };
 
 void declare(const Subcommand& subcommand, config::FlagSet& flags, HistoryFlags& out, Texts& texts) {
@@ -101,7 +101,11 @@ void declare(const Subcommand& subcommand, config::FlagSet& flags, HistoryFlags&
   text("to", texts.to, "The POINT to end at; by default latest");
   text("o", out.output, "The file to create; an existing file is never replaced");
   text("match", out.match, "Select only requests whose SQL or parameters match this regular expression, in any case");
-  text("user", out.user, "Select only the writes of this user");
+  text("user", out.wanted.user, "Select only the writes of this user");
+  text("table", out.wanted.table, "Select only requests with a statement that changes this table");
+  text("text", out.wanted.text, "Select only requests with a statement that has all these words, in its SQL or values");
+  text("id", texts.id, "The write, such as 8812.3 for request 3 of log entry 8812, or a range such as 8812.3..8850");
+  number("limit", out.limit, "Summarize, as the shell does, with at most so many writes, or rows of each table");
   boolean("full", out.full, "With -match, print long requests completely");
   number("index", out.index, "Log index of the write, as `rqlited history log` shows it");
   number("request", out.request, "Which request of that log entry to undo, from 1; by default all");
@@ -126,6 +130,10 @@ Result<> parse_values(const Texts& texts, const config::FlagSet& flags, HistoryF
   if (const RE2 pattern(out.match, RE2::Quiet); !pattern.ok())
     return fail(Errc::BadRequest, "-match is not a valid regular expression: " + pattern.error());
   if (flags.given("request") && out.request == 0) return fail(Errc::BadRequest, "-request counts from 1");
+  RQ_TRY(out.filter, history::WriteFilter::make(out.wanted));
+  if (flags.given("id")) {
+    RQ_TRY(out.ids, history::WriteRange::parse(texts.id));
+  }
   const WallTime now = SystemClock().wall();
   for (const auto& [name, text, point] :
        {std::tuple("at", &texts.at, &out.at), std::tuple("from", &texts.from, &out.from),
@@ -138,7 +146,11 @@ Result<> parse_values(const Texts& texts, const config::FlagSet& flags, HistoryF
 
 // Null if the flags select the writes to undo.
 const char* selection_problem(const HistoryFlags& flags) {
-  const bool limited = flags.to || !flags.match.empty() || !flags.user.empty();
+  if (flags.ids)
+    return flags.index != 0 || flags.request != 0 || flags.from || flags.to
+               ? "-id cannot be used with -index, -request, -from or -to"
+               : nullptr;
+  const bool limited = flags.to || !(flags.match + flags.wanted.user + flags.wanted.table + flags.wanted.text).empty();
   if (flags.index != 0)
     return flags.from || limited ? "-index cannot be used with -from, -to, -match or -user" : nullptr;
   if (!flags.from) return "missing -index, or -from for a range";
@@ -210,11 +222,12 @@ Result<int> run(const Subcommand& subcommand, const HistoryFlags& flags) {
 }
 
 void report(const Subcommand& subcommand, const Error& error, const HistoryFlags& flags) {
-  if (flags.json && flags.at) {
+  if (flags.json && (flags.at || flags.limit != 0)) {
     const auto* const known = std::ranges::find(restore::kErrorNames, error.code, &restore::ErrorName::code);
     JsonTree tree;
     tree["error"] = error.text();
     tree["code"] = known != restore::kErrorNames.end() ? known->name : "failed";
+    if (flags.limit != 0) tree["refused"] = error.code == Errc::BadRequest || error.code == Errc::Unsupported;
     (void)std::puts(restore::json_of(tree).c_str());
   }
   (void)std::fflush(stdout);

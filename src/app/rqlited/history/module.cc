@@ -30,6 +30,7 @@ namespace {
 
 constexpr auto kLogEvery = std::chrono::seconds(5);
 constexpr const char *kRewindDirectory = "history-rewind", *kVerifyDirectory = "history-verify";
+constexpr const char* kUndoDirectory = "history-undo";
 
 class History final : public Part {
  public:
@@ -101,7 +102,8 @@ class History final : public Part {
 
   Result<> before_cluster(store::Store& store) override {
     restorer(store).clean();
-    for (const char* const directory : {kRewindDirectory, kVerifyDirectory}) own_restorer(store, directory).clean();
+    for (const char* const directory : {kRewindDirectory, kVerifyDirectory, kUndoDirectory})
+      own_restorer(store, directory).clean();
     if (info_->is_main()) queue_->main_is_restored = [&store] { return !store.is_untouched(); };
     if (!info_->restore_from.empty() && !restore::is_backup_source(info_->restore_from) && store.is_untouched())
       begin_procedure(
@@ -269,7 +271,8 @@ class History final : public Part {
           own_restorer(store, kVerifyDirectory), verify_interval_);
     service_ = std::make_unique<restore::HistoryService>(
         *node_, store, *archiver_, archive::open_database_storage(config_, config_.database),
-        own_restorer(store, kRewindDirectory), stopping_, catalog_.get(), verifier_.get());
+        own_restorer(store, kRewindDirectory), own_restorer(store, kUndoDirectory), stopping_, catalog_.get(),
+        verifier_.get());
     return {};
   }
 

@@ -5,11 +5,15 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <set>
+#include <vector>
 
 #include "base/go_text.h"
 #include "base/json_reader.h"
+#include "base/strings.h"
 #include "cluster/peer_call.h"
+#include "history/write_filter.h"
 
 namespace rq::app {
 namespace {
@@ -17,6 +21,7 @@ namespace {
 using Kind = pb::HistoryRequest::Kind;
 
 constexpr std::chrono::nanoseconds kTimeMax = std::chrono::hours(7 * 24);  // of a restore or sync
+constexpr std::size_t kSearchTextMax = 64U << 10;                          // it becomes an argument of a process
 constexpr auto kResponseTime = std::chrono::seconds(5);
 constexpr const char* kDisabled = "point-in-time recovery is not enabled; start every node with -history FILE";
 
@@ -69,14 +74,70 @@ Result<> parse_restore(std::string_view query, pb::HistoryRequest& request) {
   return rebuilds ? check_rebuild(request) : Result<>();
 }
 
+bool changes_data(const pb::HistoryRequest& request) {
+  return (request.kind() == pb::HistoryRequest::RESTORE || request.kind() == pb::HistoryRequest::UNDO) &&
+         !request.dry_run();
+}
+
+// An unknown parameter is an error here too: a misspelled filter would select the writes of other clients.
+Result<> parse_writes(const http::Target& target, pb::HistoryRequest& request) {
+  constexpr std::uint32_t kListedByDefault = 20, kListedMax = 1000;
+  pb::HistoryRequest::Writes& writes = *request.mutable_writes();
+  const bool undoes = request.kind() == pb::HistoryRequest::UNDO;
+  std::map<std::string, std::string> given{{"user", ""}, {"table", ""}, {"text", ""}, {"limit", ""}};
+  for (const char* const name : undoes ? std::vector{"id", "skip_tables", "skip_conflicts", "trust_keys", "unproven"}
+                                       : std::vector{"from", "to"})
+    given[name];
+  RQ_TRY(const http::QueryPairs pairs, http::parse_query(target.raw_query));
+  std::set<std::string> seen;
+  for (const auto& [name, value] : pairs) {
+    if (name == "pretty" || name == "redirect" || name == "cancel_key") continue;
+    if (!given.contains(name))
+      return fail(Errc::BadRequest, "unknown parameter " + config::go_quoted(name) + "; this route takes " +
+                                        joined(given | std::views::keys));
+    if (!seen.insert(name).second) return fail(Errc::BadRequest, config::go_quoted(name) + " is given twice");
+    if (value.size() > kSearchTextMax || value.find('\0') != std::string::npos)
+      return fail(Errc::BadRequest, name + " must not exceed 64 KiB or contain a NUL byte");
+    given[name] = value;
+  }
+  const auto is_on = [&](const char* name) { return seen.contains(name) ? parse_switch(name, given[name]) : false; };
+  RQ_TRY(const bool skip_conflicts, is_on("skip_conflicts"));
+  RQ_TRY(const bool trust_keys, is_on("trust_keys"));
+  RQ_TRY(const bool unproven, is_on("unproven"));
+  writes.set_skip_conflicts(skip_conflicts);
+  writes.set_trust_keys(trust_keys);
+  request.set_unproven(unproven);
+  writes.set_limit(seen.contains("limit") ? to_number<std::uint32_t>(given["limit"]).value_or(0) : kListedByDefault);
+  if (writes.limit() == 0 || writes.limit() > kListedMax)
+    return fail(Errc::BadRequest, "limit must be a number from 1 to 1000");
+  writes.set_cancel_key(target.parameters.options.cancel_key);
+  writes.set_user(given["user"]);
+  writes.set_table(given["table"]);
+  writes.set_text(given["text"]);
+  writes.set_id(given["id"]);
+  writes.set_skip_tables(given["skip_tables"]);
+  writes.set_from(undoes || seen.contains("from") ? given["from"] : "-1h");
+  writes.set_to(given["to"]);
+  RQ_CHECK(history::WriteFilter::make({.text = writes.text()}));
+  if (undoes) RQ_CHECK(history::WriteRange::parse(writes.id()));
+  for (const std::string& point : {writes.from(), writes.to()})
+    if (!point.empty()) RQ_CHECK(history::parse_point(point, SystemClock().wall()));
+  return {};
+}
+
 pb::HistoryResponse forwarded(const Result<std::string>& reply, const pb::HistoryRequest& request) {
   pb::HistoryResponse response;
-  if (reply && response.ParseFromString(*reply)) return response;
+  if (reply && response.ParseFromString(*reply)) {
+    // A leader that does not know the kind takes it for SHOW.
+    if (restore::is_about_writes(request) && JsonDocument(response.json())["ranges"])
+      return restore::history_refusal(501, "the leader's release cannot do this; finish the upgrade first");
+    return response;
+  }
   const Error error = reply ? Error{Errc::Corrupt, "malformed RPC response"} : reply.error();
   if (request.kind() == pb::HistoryRequest::REBUILD && error.effect != WriteEffect::None)
     return restore::rebuild_failure(error);
-  const bool writes = request.kind() == pb::HistoryRequest::RESTORE && !request.dry_run();
-  if (writes && error.effect != WriteEffect::None) return restore::unconfirmed_restore(error);
+  if (changes_data(request) && error.effect != WriteEffect::None)
+    return replaces_data(request) ? restore::unconfirmed_restore(error) : restore::unconfirmed_undo(error);
   if (error.code == Errc::Unsupported)
     return restore::history_refusal(404, kDisabled);  // the leader runs an earlier release
   if (error.code == Errc::Unauthorized) return restore::history_refusal(401, error.text());
@@ -112,7 +173,7 @@ class Routes {
   Routes(const Surroundings& around, std::function<HistoryHandlers()> handlers)
       : node_(around.node), api_(around.api), handlers_(std::move(handlers)) {}
 
-  void handle(http::Call& call, Kind kind) const {
+  void handle(http::Call& call, Kind kind, bool previews) const {
     const http::Parameters& parameters = call.target.parameters;
     const auto respond = [&api = api_, exchange = call.exchange,
                           pretty = parameters.pretty](const pb::HistoryResponse& response) {
@@ -123,9 +184,11 @@ class Routes {
     const auto pending = std::make_shared<Pending>();
     pb::HistoryRequest& request = pending->request;
     request.set_kind(kind);
-    const bool restores = replaces_data(request);
-    if (const Result<> parsed = restores ? parse_restore(call.target.raw_query, request) : Result<>(); !parsed)
-      return respond(restore::history_refusal(400, parsed.error().text()));
+    request.set_dry_run(previews);
+    const Result<> parsed = replaces_data(request)              ? parse_restore(call.target.raw_query, request)
+                            : restore::is_about_writes(request) ? parse_writes(call.target, request)
+                                                                : Result<>();
+    if (!parsed) return respond(restore::history_refusal(400, parsed.error().text()));
     if (node_.store_if_open() == nullptr) return respond(restore::history_refusal(503, fixed_text(Errc::NotOpen)));
     cluster::fill(*request.mutable_credentials(), call.credentials);
     pending->deadline = node_.clock().now() + std::clamp(parameters.timeout, {}, kTimeMax);
@@ -159,7 +222,7 @@ class Routes {
     if (pending->redirect) return pending->redirect({.status = 301, .redirect_to = leader->member.api_url()});
     node_.transport().call(
         leader->member.raft_addr, transport::CallType::History, request.SerializeAsString(),
-        now + (replaces_data(request) ? kTimeMax : timeout) + kResponseTime,
+        now + (replaces_data(request) || restore::is_about_writes(request) ? kTimeMax : timeout) + kResponseTime,
         [request, done](const Result<std::string>& response) { done(forwarded(response, request)); });
   }
 
@@ -181,7 +244,9 @@ class Routes {
 
 void add_history_routes(const Surroundings& around, const std::function<HistoryHandlers()>& handlers) {
   const Routes routes(around, handlers);
-  const auto handler = [routes](Kind kind) { return [routes, kind](http::Call& call) { routes.handle(call, kind); }; };
+  const auto handler = [routes](Kind kind, bool previews = false) {
+    return [routes, kind, previews](http::Call& call) { routes.handle(call, kind, previews); };
+  };
   around.api.add({"/db/history", http::Match::Exact, {"GET"}, {"backup"}, handler(pb::HistoryRequest::SHOW)});
   around.api.add({"/db/history/sync", http::Match::Exact, {"POST"}, {"backup"}, handler(pb::HistoryRequest::SYNC)});
   around.api.add({"/db/history/restore",
@@ -190,6 +255,21 @@ void add_history_routes(const Surroundings& around, const std::function<HistoryH
                   {"backup", "load"},
                   handler(pb::HistoryRequest::RESTORE),
                   {.dry_run = true}});
+  const http::RouteTraits shows_values{.downloads = true};
+  around.api.add({"/db/history/writes",
+                  http::Match::Exact,
+                  {"GET"},
+                  {"backup"},
+                  handler(pb::HistoryRequest::WRITES),
+                  shows_values});
+  around.api.add({"/db/history/undo/preview",
+                  http::Match::Exact,
+                  {"GET"},
+                  {"backup"},
+                  handler(pb::HistoryRequest::UNDO, /*previews=*/true),
+                  shows_values});
+  around.api.add(
+      {"/db/history/undo", http::Match::Exact, {"POST"}, {"backup", "load"}, handler(pb::HistoryRequest::UNDO)});
   if (around.database.is_main())
     around.api.add({"/rebuild", http::Match::Exact, {"POST"}, {"all"}, handler(pb::HistoryRequest::REBUILD)});
   around.node.door().add<pb::HistoryRequest>(
@@ -197,7 +277,8 @@ void add_history_routes(const Surroundings& around, const std::function<HistoryH
        .may =
            [](const auth::Caller& caller, const pb::HistoryRequest& request) {
              if (request.kind() == pb::HistoryRequest::REBUILD) return caller.may("all");
-             return caller.may("backup") && (request.kind() != pb::HistoryRequest::RESTORE || caller.may("load"));
+             const bool needs_load = request.kind() == pb::HistoryRequest::RESTORE || changes_data(request);
+             return caller.may("backup") && (!needs_load || caller.may("load"));
            },
        .serve =
            [routes](pb::HistoryRequest& request, const cluster::PeerDoor::Responder& responder) {

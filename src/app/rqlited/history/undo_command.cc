@@ -1,13 +1,17 @@
 // history undo: restores the states around the writes, and reports what undo::reverse() makes of them.
 #include <algorithm>
 #include <filesystem>
+#include <map>
 #include <set>
 
 #include "app/rqlited/history/command.h"
 #include "app/rqlited/history/write_text.h"
 #include "base/go_text.h"
+#include "base/json_writer.h"
+#include "base/memory_budget.h"
 #include "config/validate.h"
 #include "executor/settings.h"
+#include "history/write_list.h"
 #include "history/write_states.h"
 #include "restore/history_json.h"
 #include "undo/range.h"
@@ -21,18 +25,26 @@ constexpr std::size_t kListedMax = 20;  // requests, and conflicts or warnings o
 class UndoneRequests {
  public:
   explicit UndoneRequests(const HistoryFlags& flags)
-      : flags_(flags), pattern_(flags.match.empty() ? "" : "(?i)" + flags.match) {}
+      : list(flags.filter, flags.limit == 0 ? kListedMax : flags.limit), flags_(flags),
+        is_range_(flags.from || (flags.ids && flags.ids->first != flags.ids->last)),
+        pattern_(flags.match.empty() ? "" : "(?i)" + flags.match) {}
 
   bool select(const history::Mark& mark, const std::vector<history::Write>& writes, std::size_t which) {
     const pb::Request& request = writes[which].request;
-    ++seen;
-    if ((flags_.request != 0 && flags_.request != which + 1) || !request_matches(request, pattern_) ||
-        (!flags_.user.empty() && flags_.user != request.author().user()))
+    if (flags_.ids && !is_range_ && flags_.ids->first.request == 0 && writes.size() > 1) {
+      ambiguous_ = writes.size();
       return false;
+    }
+    if (!is_range_ || !flags_.ids || flags_.ids->contains({mark.index, which + 1})) ++seen;
+    if ((flags_.request != 0 && flags_.request != which + 1) ||
+        (flags_.ids && !flags_.ids->contains({mark.index, which + 1})) || !request_matches(request, pattern_) ||
+        !flags_.filter.selects(request))
+      return false;
+    list.add(mark, writes, which);
     if (++selected == 1) first = mark;
     last = mark;
     // The batches of a range must not hide a different request that is selected by accident.
-    std::string kind = flags_.from ? request.author().user() : std::to_string(which);
+    std::string kind = is_range_ ? request.author().user() : std::to_string(which);
     for (const pb::Statement& statement : request.statements()) kind += statement.sql();
     if (kinds_.insert(std::hash<std::string>()(kind)).second && kinds_.size() <= kListedMax)
       for (const std::string& line : brief_lines(writes[which], pattern_))
@@ -41,6 +53,15 @@ class UndoneRequests {
   }
 
   std::string why_none() const {
+    if (ambiguous_ != 0) {
+      const std::string index = flags_.ids->first.text();
+      return "entry " + index + " holds " + std::to_string(ambiguous_) +
+             " requests, possibly of other clients; choose one from " + index + ".1 to " + index + "." +
+             std::to_string(ambiguous_) + ", as the list of writes shows them";
+    }
+    if (flags_.ids)
+      return is_range_ ? "the range has no such write"
+                       : "there is no such write with the ID " + flags_.ids->first.text();
     if (flags_.from) return "the range has no such write; `rqlited history log` takes the same flags";
     const std::string entry = "entry " + std::to_string(flags_.index);
     if (seen == 0) return entry + " is not a write; take an index from `rqlited history log`";
@@ -51,20 +72,25 @@ class UndoneRequests {
 
   std::string text() const {
     std::string text = entries() + lines_;
-    if (flags_.from)
+    if (is_range_)
       return text + (kinds_.size() > kListedMax ? "\n  ..." : "") +
              "\nRequests in the range: " + std::to_string(selected) + " to undo, " + std::to_string(seen - selected) +
              " to keep. Repeated SQL is listed once.";
     if (seen == 1) return text;
     return text + "\nThis log entry holds " + std::to_string(seen) + " requests, possibly of other clients. " +
-           (flags_.request == 0 ? "ALL are undone, unless you choose one with -request N." : "The others are kept.");
+           (selected > 1 ? "ALL are undone, unless you choose one with -request N." : "The others are kept.");
   }
+
+  bool is_range() const { return is_range_; }
 
   history::Mark first, last;  // of the selected requests
   std::uint64_t seen = 0, selected = 0;
+  history::WriteList list;
 
  private:
   const HistoryFlags& flags_;
+  const bool is_range_;
+  std::size_t ambiguous_ = 0;  // the requests in the entry that an ID names without one of them
   const RE2 pattern_;
   std::set<std::size_t> kinds_;
   std::string lines_;
@@ -112,32 +138,35 @@ std::string report_text(const undo::Report& report, const history::Mark& present
   return text + "Checked against the later writes up to " + describe(present) + ".";
 }
 
-void put_report(JsonTree& tree, const undo::Report& report) {
-  const auto text = [](const std::string& value) {
-    std::string json;
-    append_json_string(json, value);
-    return json;
-  };
-  tree["other_changes"].set_raw(restore::json_array(report.other_changes, text));
-  tree["notes"].set_raw(restore::json_array(report.notes, text));
-  tree["tables"].set_raw(restore::json_array(report.tables, [](const undo::TableSummary& table) {
+// `limit`: of each table; 0: none.
+std::string rows_json(const std::vector<undo::Conflict>& rows, std::uint64_t limit) {
+  std::map<std::string_view, std::uint64_t> counts;
+  JsonArray array;
+  for (const undo::Conflict& one : rows)
+    if (limit == 0 || ++counts[one.table] <= limit)
+      array.add(JsonObject().text("reason", one.reason).text("row", one.row).text("table", one.table));
+  return array.json();
+}
+
+void put_report(JsonTree& tree, const undo::Report& report, std::uint64_t limit) {
+  tree["other_changes"].set_raw(json_strings(report.other_changes));
+  tree["notes"].set_raw(json_strings(report.notes));
+  tree["tables"].set_raw(restore::json_array(report.tables, [&](const undo::TableSummary& table) {
     JsonTree one;
     one["name"] = table.name;
     one["inserted"] = table.inserted;
     one["updated"] = table.updated;
     one["deleted"] = table.deleted;
     one["conflicts"] = table.conflicts;
+    if (limit == 0) return restore::json_of(one);
+    one["warnings"] = std::int64_t{std::ranges::count(report.warnings, table.name, &undo::Conflict::table)};
+    one["rows"].set_raw(restore::json_array(table.examples, [](const undo::ChangedRow& row) {
+      return JsonObject().text("change", row.change).text("row", row.row).text("values", row.values).json();
+    }));
     return restore::json_of(one);
   }));
-  const auto row = [](const undo::Conflict& conflict) {
-    JsonTree one;
-    one["table"] = conflict.table;
-    one["row"] = conflict.row;
-    one["reason"] = conflict.reason;
-    return restore::json_of(one);
-  };
-  tree["conflicts"].set_raw(restore::json_array(report.conflicts, row));
-  tree["warnings"].set_raw(restore::json_array(report.warnings, row));
+  tree["conflicts"].set_raw(rows_json(report.conflicts, limit));
+  tree["warnings"].set_raw(rows_json(report.warnings, limit));
 }
 
 class UndoCommand final : private sql::Cancellation {
@@ -145,6 +174,7 @@ class UndoCommand final : private sql::Cancellation {
   explicit UndoCommand(HistoryCommand& command) : command_(command), flags_(command.flags) {}
 
   Result<int> run() {
+    if (summarizes()) command_.report_progress_as_json();
     std::filesystem::path path;
     if (!flags_.output.empty()) {
       RQ_TRY(path, command_.output_path());
@@ -157,25 +187,29 @@ class UndoCommand final : private sql::Cancellation {
     RQ_TRY(const undo::Report report, write_script(script));
     if (report.has_script && !path.empty()) RQ_CHECK(command_.publish(script, path));
     RQ_CHECK(command_.print(flags_.json ? json(report) : report_text(report, present_) + next_step(report)));
-    if (report.has_script) return 0;
-    if (report.conflicts.empty())
-      return fail(Errc::BadRequest, "there is nothing to undo: the write changed no rows and no schema");
-    const std::string advice = suspects_keys(report) ? "; if no key was given to a different row, add -trust-keys" : "";
-    if (flags_.skip_conflicts)
-      return fail(Errc::BadRequest, "there is nothing to undo: all rows are in conflict" + advice);
-    return fail(Errc::BadRequest,
-                "later writes conflict with the undo, or it has already been applied; to leave those rows as they are "
-                "and undo the rest, add -skip-conflicts" +
-                    advice);
+    if (report.has_script || summarizes()) return 0;
+    return fail(Errc::BadRequest, problem_of(report));
   }
 
  private:
+  bool summarizes() const { return flags_.json && flags_.limit != 0; }
+
+  std::string problem_of(const undo::Report& report) const {
+    if (report.conflicts.empty()) return "there is nothing to undo: the write changed no rows and no schema";
+    const std::string advice = suspects_keys(report) ? "; if no key was given to a different row, add -trust-keys" : "";
+    if (flags_.skip_conflicts) return "there is nothing to undo: all rows are in conflict" + advice;
+    return "later writes conflict with the undo, or it has already been applied; to leave those rows as they are "
+           "and undo the rest, add -skip-conflicts" +
+           advice;
+  }
+
   bool canceled() const override { return command_.canceled().load(std::memory_order_relaxed); }
 
   undo::Options with_flags(undo::Options options) {
     options.skip_tables = config::split_list(flags_.skip_tables);
     options.skip_conflicts = flags_.skip_conflicts;
     options.trust_keys = flags_.trust_keys;
+    options.examples = flags_.limit;
     options.cancellation = this;
     options.trace = &trace_;
     return options;
@@ -183,6 +217,7 @@ class UndoCommand final : private sql::Cancellation {
 
   // As in `history log`, a range includes the entries at both its points.
   Result<std::pair<Index, Index>> entries_in(const history::Timeline& timeline) const {
+    if (flags_.ids) return std::pair(flags_.ids->first.index, flags_.ids->last.index);
     if (!flags_.from) return std::pair(Index{flags_.index}, Index{flags_.index});
     const bool by_time = flags_.from->kind == history::Point::Kind::Time;
     RQ_TRY(
@@ -194,8 +229,8 @@ class UndoCommand final : private sql::Cancellation {
   }
 
   Result<> restore_states(const history::ReplayContext& context) {
-    RQ_TRY(const history::Timeline timeline,
-           command_.timeline_for(flags_.from.value_or(history::Point::at(Index{flags_.index}))));
+    const Index first = flags_.ids ? flags_.ids->first.index : Index{flags_.index};
+    RQ_TRY(const history::Timeline timeline, command_.timeline_for(flags_.from.value_or(history::Point::at(first))));
     RQ_TRY(const auto entries, entries_in(timeline));
     RQ_TRY(const restore::Located present, command_.locate(history::Point()));
     present_ = present.mark;
@@ -249,16 +284,30 @@ class UndoCommand final : private sql::Cancellation {
     if (!report.has_script) return {};
     if (flags_.output.empty()) return "\nAdd -o FILE to write the SQL that undoes this.";
     return "\nWrote " + flags_.output + " (" + friendly_size(bytes_) + "). To apply it, run the shell with " +
-           (flags_.database.empty() ? "" : "-D " + flags_.database + " ") + "-f " + flags_.output;
+           (flags_.database.empty() ? "" : "-D " + flags_.database + " ") + "-f " + flags_.output + memory_advice();
   }
 
-  std::string json(const undo::Report& report) const {
+  // The file is one transaction, so it cannot be split as other large requests can.
+  std::string memory_advice() const {
+    constexpr std::uint64_t kSmallLimit = 128U << 20;
+    const std::uint64_t needed = 2 * request_cost(bytes_);
+    return needed <= kSmallLimit ? ""
+                                 : ". The nodes need a -memory-limit of about " + friendly_size(needed) + " for it";
+  }
+
+  std::string json(undo::Report report) const {
     JsonTree tree;
     restore::put_mark(tree, requests_.first);
     restore::put_mark(tree["checked"], present_);
-    tree["requests"] = flags_.from ? requests_.selected : requests_.seen;
-    if (flags_.from) restore::put_mark(tree["last"], requests_.last);
-    put_report(tree, report);
+    tree["requests"] = requests_.is_range() ? requests_.selected : requests_.seen;
+    if (requests_.is_range()) restore::put_mark(tree["last"], requests_.last);
+    if (summarizes()) {
+      requests_.list.put(tree);
+      tree["kept"] = requests_.seen - requests_.selected;
+      if (!report.has_script) tree["problem"] = problem_of(report);
+      report.notes.insert(report.notes.end(), command_.warnings().begin(), command_.warnings().end());
+    }
+    put_report(tree, report, flags_.limit);
     if (report.has_script && !flags_.output.empty()) tree["file"] = flags_.output;
     return restore::json_of(tree);
   }

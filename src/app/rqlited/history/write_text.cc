@@ -1,7 +1,9 @@
 #include "app/rqlited/history/write_text.h"
 
 #include <algorithm>
+#include <array>
 
+#include "base/strings.h"
 #include "command/packed_parameters.h"
 #include "session/script.h"
 
@@ -81,6 +83,17 @@ std::vector<std::string> brief_lines(const history::Write& write, const RE2& pat
                   (pattern.pattern().empty() ? "" : ", " + std::to_string(matches) + " matching") +
                   "; `history log -full` prints everything");
   return lines;
+}
+
+std::string list_text(const history::WriteList& list) {
+  std::vector<std::string> lines;
+  for (const history::ListedWrite& write : list.listed()) {
+    const std::string comments = (write.user.empty() ? "" : "  -- by " + history::printable(write.user)) +
+                                 (write.similar == 0 ? "" : "  -- and " + std::to_string(write.similar) + " similar");
+    for (const std::string& line : write.lines)
+      lines.push_back(joined(std::array{write.id.text(), history::time_text(write.time_ms), line + comments}, "  "));
+  }
+  return joined(lines, "\n");
 }
 
 std::string author_comment(const pb::Author& author) {

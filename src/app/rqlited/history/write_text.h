@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "history/requests.h"
+#include "history/write_list.h"
 
 namespace rq::app {
 
@@ -22,6 +23,8 @@ std::vector<std::string> full_lines(const history::Write& write);
 // so. First, for a terminal: excerpts of five statements. All: every statement, or of a long one every match.
 enum class Matches : bool { First, All };
 std::vector<std::string> brief_lines(const history::Write& write, const RE2& pattern, Matches shown = Matches::First);
+
+std::string list_text(const history::WriteList& list);  // without a final line feed
 
 // Comments for the end of a line, or nothing.
 std::string author_comment(const pb::Author& author);
