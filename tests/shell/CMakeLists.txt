@@ -13,7 +13,7 @@ set_tests_properties(tools_process PROPERTIES LABELS shell TIMEOUT 300
   ENVIRONMENT "${programs}")
 
 # The shell against real nodes, judged by plain SQLite.
-foreach(name session round_trip rewind databases outcomes backfill backfill_rules dry_run input large_restore
+foreach(name session round_trip rewind undo databases outcomes backfill backfill_rules dry_run input large_restore
   foreign_dumps foreign_files users cancel)
   rq_test(NAME shell_${name} COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
   set_tests_properties(shell_${name} PROPERTIES LABELS shell TIMEOUT 600 ENVIRONMENT "${programs}")

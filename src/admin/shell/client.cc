@@ -61,13 +61,15 @@ Result<web::Response> Client::exchange(const web::Endpoint& to, const web::Reque
   const bool may_change = request.method != "GET";
   http_.resume();
   std::optional<InterruptScope> scope;
-  if (settings_.interactive || (may_change && !ignores_interrupts()))
+  if (settings_.interactive || ((may_change || !cancel_parameter_.empty()) && !ignores_interrupts()))
     scope.emplace(http_, is_repeatable(request) ? Blocked::Stays : Blocked::Delivered);
   gave_up_ = gave_up_ && interrupted();
   if (gave_up_ || (interrupted() && !is_repeatable(request))) return fail_without_effect(Errc::Canceled, "interrupted");
   web::Limits own = limits;
   if (!cancel_parameter_.empty())
-    own.on_cancel = [&, first = true]() mutable { return std::exchange(first, false) && cancel_write(to); };
+    own.on_cancel = [&, first = true]() mutable {
+      return std::exchange(first, false) && cancel_write(to, may_change ? "write" : "request");
+    };
   Result<web::Response> response = http_.exchange(to, request, own, sink);
   if (response) return response;
   Error& error = response.error();
@@ -78,10 +80,10 @@ Result<web::Response> Client::exchange(const web::Endpoint& to, const web::Reque
 }
 
 // False: the write may still be running, and its response is not worth waiting for.
-bool Client::cancel_write(const web::Endpoint& host) {
+bool Client::cancel_write(const web::Endpoint& host, const std::string& what) {
   http_.resume();
   std::fputs(settings_.interactive ? "\n" : "", stderr);  // after the terminal's ^C
-  note_on_stderr("canceling the write; press Ctrl-C again to stop waiting for its outcome");
+  note_on_stderr("canceling the " + what + "; press Ctrl-C again to stop waiting for its outcome");
   const web::Request request{.method = "POST",
                              .target = settings_.prefix + database_path() + "activity/interrupt?" + cancel_parameter_};
   const SystemClock clock;

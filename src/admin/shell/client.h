@@ -84,7 +84,7 @@ class Client {
                                const web::BodySink& sink);
   Result<web::Response> exchange(const web::Endpoint& to, const web::Request& request, const web::Limits& limits,
                                  const web::BodySink& sink = {});
-  bool cancel_write(const web::Endpoint& host);
+  bool cancel_write(const web::Endpoint& host, const std::string& what);
   web::Limits limits_for(Patience patience) const;
 
   web::Client& http_;

@@ -62,6 +62,17 @@ const std::vector<Session::Command>& Session::commands() {
        "Example: .slowlog 200ms"},
     });
     group("Recover from a mistake", {
+      {".writes", "[TEXT] [--table NAME] [--user NAME] [--from POINT] [--to POINT] [--limit N]",
+       "List recent writes, by default those of the last hour", &Session::run_writes,
+       {"--table", "--user", "--from", "--to", "--limit"}, true,
+       "TEXT is a pasted statement, or some of its words and values. It needs the permission backup.\n"
+       "Example: .writes update product price --from -24h"},
+      {".undo", "ID|FIRST..LAST|TEXT [--all] [--dry-run] [--skip-conflicts] [--skip-tables A,B] [--trust-keys]",
+       "Show what a write changed, and reverse it; all other writes are kept", &Session::run_undo,
+       {"--all", "--dry-run", "--skip-conflicts", "--skip-tables", "--trust-keys", "--table", "--user", "--from"}, true,
+       "It takes an ID from .writes, or the same TEXT and options. Those must match one write, unless you add --all.\n"
+       "A terminal asks you to confirm, and a script does not. It needs the permissions backup and load.\n"
+       "Examples: .undo 8812.3    .undo delete from orders    .undo 8812..8850 --user admin"},
       {".history", "", "Show the restorable points in time, and past rewinds", &Session::run_history, {}, true},
       {".rewind", "POINT [--dry-run] [--timeline ID] [--unproven] [--no-undo]",
        "Restore the database on all nodes to an earlier POINT", &Session::run_rewind,
@@ -206,7 +217,7 @@ bool covers_one_database(std::string_view command, std::string_view argument) {
   static constexpr auto kCommands = std::to_array<std::string_view>(
       {".activity", ".backfill", ".boot",     ".cancel",  ".dump",   ".erase",  ".history", ".import",
        ".indexes",  ".reap",     ".restore",  ".rewind",  ".schema", ".slow",   ".slowlog", ".snapshot",
-       ".stepdown", ".sysdump",  ".tables",   ".top",     ".watch"});
+       ".stepdown", ".sysdump",  ".tables",   ".top",     ".undo",   ".watch",  ".writes"});
   if (command == ".backup") return argument.substr(0, argument.find(' ')) != "--all";
   if (command == ".sync") return argument.find("-all") == std::string_view::npos;
   return std::ranges::count(kCommands, command) > 0;

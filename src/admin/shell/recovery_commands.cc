@@ -41,16 +41,16 @@ bool changed_nothing(const web::Response& response) {
          body["error"].text().starts_with("the database was not changed");
 }
 
+}  // namespace
+
 // The calling thread must print nothing until the result is destroyed.
-std::jthread show_restore_progress(const Client& client) {
+std::jthread Session::show_history_progress(const char* field, const char* label) const {
   if (::isatty(STDERR_FILENO) != 1) return {};
-  return client.poll("db/history", kProgressInterval, [](const web::Response& response) {
+  return client_.poll("db/history", kProgressInterval, [field, label](const web::Response& response) {
     const Json history = body_of(response);
-    if (history.has("restore")) show_progress("rewind: " + restore_progress_text(history["restore"]));
+    if (history.has(field)) show_progress(label + (": " + restore_progress_text(history[field])));
   });
 }
-
-}  // namespace
 
 void Session::report_history_error(const web::Response& response, std::string_view permissions) {
   if (response.status == 401)
@@ -127,7 +127,7 @@ void Session::run_rewind(const std::string& argument) {
 
 void Session::rewind_to(const std::string& target, const std::string& index) {
   const Result<web::Response> response = [&] {
-    const std::jthread progress = show_restore_progress(client_);
+    const std::jthread progress = show_history_progress("restore", "rewind");
     return client_.send_once({.method = "POST", .target = target});
   }();
   schema_read_ = {};

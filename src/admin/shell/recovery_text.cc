@@ -13,12 +13,13 @@
 namespace rq::shell {
 namespace {
 
-constexpr std::array<std::pair<std::string_view, std::string_view>, 6> kPhases{{
+constexpr std::array<std::pair<std::string_view, std::string_view>, 7> kPhases{{
     {"search", "searching the archive"},
     {"base", "downloading the base backup"},
     {"replay", "replaying the log"},
     {"write", "writing the database file"},
     {"load", "loading the database on all nodes"},
+    {"apply", "applying the transaction"},
     {"archive", "archiving the result"},
 }};
 

@@ -242,6 +242,11 @@ class Session {
   void run_rebuild(const std::string& argument);
   void run_rewind(const std::string& argument);
   void rewind_to(const std::string& target, const std::string& index);
+  std::jthread show_history_progress(const char* field, const char* label) const;  // a field of GET /db/history
+  // undo_commands.cc
+  std::optional<Json> request_writes(const std::string& target, bool applies);  // nothing: an error was reported
+  void run_writes(const std::string& argument);
+  void run_undo(const std::string& argument);
   // database_commands.cc
   std::vector<std::string> database_names();  // for completion
   std::optional<web::Response> request_databases(web::Request request, std::string_view permission);
