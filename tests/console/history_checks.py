@@ -59,16 +59,40 @@ def test_history_shows_the_last_test_restore(console):
         console.browser.wait(ARCHIVE, "Last succeeded at")
 
 
-def test_history_offers_an_undo_before_the_rewind(console):
+def test_history_finds_previews_and_undoes_a_write(console):
     browser, undo = console.browser, "section[aria-label='Undo a mistake']"
-    with history_page(browser):
-        browser.wait(f"{undo} + {REWIND}", "Rewind")
-        browser.find("input[name=first]").send_keys("7")
-        browser.wait(undo, "history.json -index 7 -o undo.sql")
-        browser.find("input[name=last]").send_keys("9")
-        browser.find("input[name=match]").send_keys("f('x')")
-        browser.wait(undo, r"-from 7 -to 9 -match 'f\('\''x'\''\)' -o")
+    with history_page(browser) as (cluster, _, _):
+        browser.wait(f"{undo} .found", "INSERT INTO t")
+        cluster.leader().execute(['UPDATE "t" SET "v" = ?', "<b>"])
+        cluster.leader().execute("UPDATE t SET v = 'later' WHERE id = 2")
+        words = browser.find("input[name=text]")
+        words.send_keys("delete", Keys.ENTER)
+        browser.wait(f"{undo} .found", "No write matches, of 4 in this period")
+        words.clear()
+        words.send_keys("update t set v = '<b>'", Keys.ENTER)
+        browser.click("Review…", undo)
+        shown = browser.wait(f"{undo} .chosen", "later writes conflict")
+        assert "v: 'a' -> '<b>'" in shown and "1 conflict" in shown and "Undo 1 write" not in shown, shown
+        browser.press("input[name=skip_conflicts]")
+        browser.click("Review again", undo)
+        browser.button("Undo 1 write", undo)
         assert not browser.barriers(), browser.barriers()
+        assert values(cluster) == "<b>later"
+        browser.click("Undo 1 write", undo)
+        browser.wait(f"{undo} .chosen", "Undid 1 write")
+        assert values(cluster) == "alater" and not browser.complaints()
+
+
+def test_history_cancels_a_search(console):
+    browser, undo = console.browser, "section[aria-label='Undo a mistake']"
+    with history_page(browser, kind="s3") as (_, archive, _):
+        browser.wait(f"{undo} .found", "INSERT INTO t")
+        released = threading.Event()
+        archive.store.server.fault = lambda request: request.command == "GET" and released.wait(60)
+        browser.click("Search", undo)
+        browser.click("Cancel", undo)
+        browser.wait(f"{undo} [role=alert]", "anceled on request")
+        released.set()
 
 
 def test_history_rewinds_to_what_it_showed_and_undoes(console):
@@ -166,6 +190,7 @@ def test_history_respects_permissions(console):
     with history_page(browser, ["-auth", write_users(users, ALL)]) as (cluster, _, (first, _)):
         leader = cluster.leader()
         leader.json("POST", f"/db/history/restore?at={first}")
+        leader.execute("UPDATE t SET v = 'after the rewind'")
         ann = {"username": "ann", "password": "p", "perms": ["backup", "load"]}
         write_users(users, [ann, {"username": "bob", "password": "p", "perms": ["backup"]}])
         for node in cluster.nodes:
@@ -175,7 +200,9 @@ def test_history_respects_permissions(console):
         browser.wait("main", "requires these permissions: backup")
         log_in(browser, "bob", "p")
         browser.wait(REWIND, "Rewinding also requires the load permission")
-        assert "before:" in browser.text(PAST) and not browser.text("main button")
+        assert "before:" in browser.text(PAST) and not browser.text(f"{REWIND} button, {PAST} button")
+        browser.click("Review…")
+        browser.wait("main", "Applying it also requires the load permission")
 
         browser.driver.delete_all_cookies()
         browser.driver.refresh()

@@ -4,7 +4,7 @@ import { el, setText } from "../lib/el.js";
 import { bytes, duration } from "../lib/format.js";
 import { pointText, zoned } from "../lib/point.js";
 import { rewindForm } from "./history/rewind.js";
-import { undoSteps } from "./history/undo.js";
+import { undoPanel } from "./history/undo.js";
 
 /**
  * @typedef {import("../lib/point.js").Point} Point
@@ -55,7 +55,7 @@ export async function show(view) {
   const running = progress();
   view.root.append(
     panel("Archive", stale, facts.element),
-    panel("Undo a mistake", undoSteps()),
+    panel("Undo a mistake", undoPanel(view.signal)),
     panel("Rewind", form?.element ?? notPermitted(), running.element),
     panel("Past rewinds", restores.element),
   );
