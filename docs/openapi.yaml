@@ -1258,8 +1258,15 @@ paths:
                 type: object
                 required: [from, to, causes, disks, nodes]
                 properties:
+                  verdict: {type: string}
                   from: {type: integer}
                   to: {type: integer}
+                  step_ms: {type: integer}
+                  timeline:
+                    type: array
+                    items:
+                      type: object
+                      properties: {lost_us: {type: integer}, ordinary_us: {type: integer}}
                   causes:
                     type: array
                     items:
@@ -1267,7 +1274,9 @@ paths:
                       required: [kind, cost_us, summary, nodes, first, last, statements]
                       properties:
                         kind: {type: string}
+                        problem: {type: boolean}
                         cost_us: {type: integer}
+                        indexes: {type: array, items: {type: string}}
                         summary: {type: string}
                         advice: {type: string}
                         user: {type: string}

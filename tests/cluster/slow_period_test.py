@@ -1,22 +1,27 @@
 #!/usr/bin/env python3
 """The activity record: who is blamed for waiting, what is stored, and what outlives a node."""
 
+import base64
 import contextlib
+import json
 import re
+import sqlite3
 import subprocess
 import sys
+import tempfile
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from databases_harness import Scoped, create, drop, make_leader
-from harness import BINARY, OLD_BINARY, Cluster, mixed, run_tests, wait_for
+from harness import BINARY, OLD_BINARY, SHORT_TIMEOUTS, Cluster, mixed, run_tests, wait_for
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "clients/python"))
 import rqlitepp
 
 NUMBERS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
 TABLE = ("CREATE TABLE t(id INTEGER PRIMARY KEY, v)", NUMBERS + "INSERT INTO t SELECT i, i FROM n LIMIT 20001")
+SHELL = Path(BINARY).with_name("rqlite")
 clients = ThreadPoolExecutor(4)
 
 
@@ -33,7 +38,7 @@ def has_two_waiters(holder):
 
 
 def shell(node, command, database="main"):
-    arguments = [Path(BINARY).with_name("rqlite"), "-p", str(node.http), "-D", database, "-e", command]
+    arguments = [SHELL, "-p", str(node.http), "-D", database, "-e", command]
     return subprocess.run(arguments, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False).stdout
 
 
@@ -137,6 +142,71 @@ def test_the_record_has_no_values_and_outlives_its_leader():
         assert "node n1 is missing" in shell(other, ".slowlog 1ns")
         third.rows("SELECT 1 AS logged", "none")
         third.wait_log("SELECT ? AS logged")
+
+
+def test_an_outage_is_one_problem():
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
+        survivor, *others = cluster.start().nodes
+        make_leader(survivor)
+        for node in others:
+            wait_for(Path(node.dir, "activity/alive").exists, "the mark")
+            node.kill()
+        wait_for(lambda: not survivor.ready(), "the loss of the quorum")
+        assert survivor.request("POST", "/db/execute?timeout=10ms", ["CREATE TABLE t(v)"])[0] == 503
+        cause(survivor, "outage")
+        for node in others:
+            node.start()
+        for node in cluster.nodes:
+            node.wait_ready()
+        report = others[0].json("GET", "/activity/slow")
+        [outage] = [one for one in report["causes"] if one["kind"] in ("outage", "election", "restart", "isolation")]
+        assert outage["problem"] and outage["summary"].endswith("1 request failed"), outage
+        assert sum(step["lost_us"] for step in report["timeline"]) >= outage["cost_us"] - 10, report
+        assert re.match(r"\d problems? cost clients about .*\n(.*\n)*\d\. Outage: ", shell(survivor, ".slow"))
+
+
+def test_a_crash_of_the_only_node_is_recorded_when_it_restarts():
+    with Cluster(1) as cluster:
+        node = cluster.start().leader()
+        assert shell(node, ".slow 3h to 2h").startswith("Nothing was wrong (")
+        node.execute(*TABLE)
+        scan(node)
+        cause(node, "scan")
+        mark = Path(node.dir, "activity/alive")
+        wait_for(lambda: mark.exists() and mark.read_text(), "the mark")
+        node.kill()
+        mark.write_text(str(int(mark.read_text()) - 3 * 3_600_000))  # as if it had crashed then
+        node.start().wait_ready()
+        text = shell(node, ".slow 4h")
+        assert "\n1. Restart: the database was unavailable for 180 min while node n1 was down" in text, text
+
+
+def test_the_advised_index_ends_the_scan_and_needs_the_query_permission():
+    def deletion(user):
+        headers = {"Authorization": "Basic " + base64.b64encode(f"{user}:pw".encode()).decode()}
+        causes = json.loads(node.request("GET", "/activity/slow", headers=headers)[1])["causes"]
+        return next((one for one in causes if one["kind"] == "scan" and "DELETE" in one["statements"][0]), None)
+
+    schema = ["CREATE TABLE p(id INTEGER PRIMARY KEY)", "CREATE TABLE hidden(p INT REFERENCES p ON DELETE CASCADE)"]
+    users = {"*": ["status", "ready", "execute"], "monitor": [], "dba": ["query"]}
+    with tempfile.NamedTemporaryFile("w") as file, Cluster(1, ["-fk", "-auth", file.name]) as cluster:
+        json.dump([{"username": name, "password": "pw", "perms": perms} for name, perms in users.items()], file)
+        file.flush()
+        node = cluster.nodes[0].start().wait_ready()
+        node.execute(*schema, NUMBERS + "INSERT INTO p SELECT i FROM n LIMIT 99")
+        node.execute(NUMBERS + "INSERT INTO hidden SELECT 1 FROM n LIMIT 50000")
+        node.execute(*[["DELETE FROM p WHERE id = ?", row] for row in range(2, 50)])
+        [index] = wait_for(lambda: deletion("dba"), "the scan")["indexes"]
+        assert "requires the query permission" in deletion("monitor")["advice"]
+        assert "hidden_p" not in node.request("GET", "/activity/slow")[1]
+        assert "hidden" not in json.dumps(deletion("monitor"))
+        text = subprocess.check_output([SHELL, "-p", str(node.http), "-u", "dba:pw", "-e", ".slow"], text=True)
+        assert text.count(f"\n         {index}\n") == 1, text
+    with contextlib.closing(sqlite3.connect(":memory:")) as judge:
+        for script, has_scan in ((";".join(["PRAGMA foreign_keys=ON", *schema]), True), (index, False)):
+            judge.executescript(script)
+            plan = judge.execute(f"EXPLAIN QUERY PLAN DELETE FROM p WHERE id = {has_scan:d}").fetchall()
+            assert ("SCAN hidden" in str(plan)) == has_scan, plan
 
 
 @mixed(since=3, until=5)

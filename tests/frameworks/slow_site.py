@@ -54,7 +54,7 @@ def slow_disk():
 
 
 FAULTS = {
-    missing_index: ("Full scan", "user shop", '"email" = ?', "SCAN auth_user", "index is probably missing"),
+    missing_index: ("Full scan", "user shop", '"email" = ?', "SCAN auth_user", 'ON "auth_user" ("email")'),
     n_plus_one: ("Repeated query", "user shop", 'FROM "django_content_type"', "N+1"),
     lock_holder: ("Lock holder", "user shop", 'SET "is_active" = ?', "busy elsewhere"),
     slow_disk: ("Slow disk", "writers waited"),
@@ -77,6 +77,7 @@ def restart(nodes, minutes_ago):
     env, preload, *clock = shifted_clock(f"-{minutes_ago}m")
     prefix = [env, f"{preload}:{TOP}/build/release/bin/slow_sync.so", *clock, f"RQ_DELAYS={delays}"]
     for node in nodes:
+        Path(node.dir, "activity/alive").unlink(missing_ok=True)  # the jump of the clock would count as an outage
         node.start(join=[one.raft_addr for one in cluster.nodes], prefix=prefix)
     for node in nodes:
         node.wait_ready()

@@ -147,7 +147,11 @@ void Activity::show_period(const http::Call& call) {
   pb::LookRequest request;
   request.mutable_period()->set_from_ms(minute_of(*from));
   request.mutable_period()->set_to_ms(minute_of(to + kMinuteMs - 1));
-  show(call, request, [period = request.period()](const auto& answers) { return slow_json(answers, period); });
+  auth::Authority* const users = node_.door().authority();
+  const auto caller =
+      users == nullptr ? std::nullopt : users->identify(call.credentials.username, call.credentials.password);
+  const bool may_read_schema = users == nullptr || (caller && caller->may(auth::kRead));
+  show(call, request, [=](const auto& answers) { return slow_json(answers, request.period(), may_read_schema); });
 }
 
 void Activity::set_slow_log(const http::Call& call) {

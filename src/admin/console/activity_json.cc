@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/json_writer.h"
-#include "console/diagnosis_rules.h"
+#include "console/verdict_rules.h"
 
 namespace rq::console {
 namespace {
@@ -167,15 +167,25 @@ std::string top_json(const std::vector<Answer>& answers, std::size_t rows_max) {
       .json();
 }
 
-std::string slow_json(const std::vector<Answer>& answers, const pb::Period& period) {
+std::string slow_json(const std::vector<Answer>& answers, const pb::Period& period, bool may_read_schema) {
   std::vector<pb::Workload> copies;
-  for (const Answer& answer : answers)
+  Reporters reporters;
+  for (const Answer& answer : answers) {
     if (answer.said) copies.insert(copies.end(), answer.said->recorded().begin(), answer.said->recorded().end());
+    reporters.silent += answer.said ? 0 : 1;
+    reporters.with_outages += answer.said && answer.said->records_outages() ? 1 : 0;
+  }
   const std::vector<pb::Workload> workloads = best_copies(copies);
-  JsonArray causes, disks;
-  for (const auto& [expense, kind, summary, advice] : diagnose(workloads)) {
+  Verdict verdict = verdict_of(workloads, period, reporters);
+  JsonArray causes, disks, timeline;
+  for (auto& [expense, kind, summary, advice] : verdict.causes) {
+    if (!may_read_schema && !expense.indexes().empty()) {
+      expense.clear_indexes();
+      advice += "; seeing its definition requires the query permission";
+    }
     causes.add(JsonObject()
                    .text("kind", kind)
+                   .flag("problem", expense.is_problem())
                    .number("cost_us", cost_us(expense))
                    .text("summary", summary)
                    .text_if_any("advice", advice)
@@ -184,14 +194,20 @@ std::string slow_json(const std::vector<Answer>& answers, const pb::Period& peri
                    .number("first", expense.first_ms())
                    .number("last", expense.last_ms())
                    .raw("statements", json_strings(expense.statements()))
+                   .raw("indexes", json_strings(expense.indexes()))
                    .text_if_any("plan", expense.plan()));
   }
   for (const pb::Workload& one : workloads)
     disks.add(JsonObject().text("node", one.node()).number("syncs", one.syncs()).number("total_us", one.sync_us()));
+  for (std::size_t i = 0; i < verdict.lost_us.size(); ++i)
+    timeline.add(JsonObject().number("lost_us", verdict.lost_us[i]).number("ordinary_us", verdict.ordinary_us[i]));
   return JsonObject()
+      .text("verdict", verdict.text)
       .number("from", period.from_ms())
       .number("to", period.to_ms())
       .raw("causes", causes.json())
+      .number("step_ms", verdict.step_ms)
+      .raw("timeline", timeline.json())
       .raw("disks", disks.json())
       .raw("nodes", recorders_json(answers))
       .json();

@@ -9,11 +9,12 @@
 
 namespace rq::console {
 
-std::string activity_json(const std::vector<Answer>& answers);                        // GET /activity
-std::string top_json(const std::vector<Answer>& answers, std::size_t rows_max);       // GET /activity/top
-std::string console_json(const std::vector<Answer>& answers);                         // GET /console/api/statements
-std::string slow_json(const std::vector<Answer>& answers, const pb::Period& period);  // GET /activity/slow
-std::string slow_log_json(const std::vector<Answer>& answers);                        // POST /activity/slow-log
+std::string activity_json(const std::vector<Answer>& answers);                   // GET /activity
+std::string top_json(const std::vector<Answer>& answers, std::size_t rows_max);  // GET /activity/top
+std::string console_json(const std::vector<Answer>& answers);                    // GET /console/api/statements
+std::string slow_log_json(const std::vector<Answer>& answers);                   // POST /activity/slow-log
+// GET /activity/slow. The indexes name tables and columns that the statements need not mention.
+std::string slow_json(const std::vector<Answer>& answers, const pb::Period& period, bool may_read_schema);
 
 // As GET /activity shows it. The ID that a member of an earlier release reports is extended by the time of its start.
 std::string id_of(const pb::LookResponse& said, const pb::Running& running);

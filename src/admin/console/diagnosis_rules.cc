@@ -1,6 +1,7 @@
 #include "console/diagnosis_rules.h"
 
 #include <algorithm>
+#include <map>
 
 #include "base/letters.h"
 #include "sql/statements.h"
@@ -16,26 +17,14 @@ constexpr std::uint64_t kLargeScanRows = 1000, kLoopCalls = 200, kLoopPercent = 
 std::uint64_t ratio_of(std::uint64_t sum, std::uint64_t count) { return sum / std::max<std::uint64_t>(count, 1); }
 
 std::string times_of(const Expense& one, const std::string& noun) {
-  return std::to_string(one.count()) + " " + noun + (one.count() == 1 ? "" : "s") + " took " +
-         rounded_time(one.time_us()) + " (mean " + rounded_time(ratio_of(one.time_us(), one.count())) + ")";
+  return counted(one.count(), noun) + " took " + rounded_time(one.time_us()) + " (mean " +
+         rounded_time(ratio_of(one.time_us(), one.count())) + ")";
 }
 
-Diagnosis diagnose_statement(const Expense& one) {
-  const std::string times = times_of(one, "call");
-  const std::uint64_t scanned = ratio_of(one.scanned(), one.count()), rows = ratio_of(one.rows(), one.count());
-  if (scanned >= kLargeScanRows)
-    return {one, "scan",
-            "Full scan: " + times + ", each scanning " + std::to_string(scanned) + " rows for " + std::to_string(rows),
-            scanned / 10 > rows ? "an index is probably missing on the columns that it filters, joins or sorts by"
-                                : "process fewer rows at a time"};
-  const std::uint64_t percent = ratio_of(one.count() * 100, one.all_calls());
-  const std::string trips = ", and their round trips about " + rounded_time(cost_us(one) - one.time_us());
-  if (ratio_of(one.time_us(), one.count()) >= kLoopCallUs) return {one, "statement", "Statement: " + times, ""};
-  if (one.requests() < kLoopCalls || percent < kLoopPercent || one.statements().empty() ||
-      !lower_case(one.statements(0)).starts_with("select"))
-    return {one, "statement", "Statement: " + times + trips, ""};
-  return {one, "repeated", "Repeated query, " + std::to_string(percent) + " % of all statements: " + times + trips,
-          "if an N+1 loop sends it, fetch the rows together with a join or IN"};
+const char* scan_advice(const Expense& one) {
+  if (!is_selective_scan(one)) return "process fewer rows at a time";
+  if (one.has_tried_indexes()) return "no plain index helps; look for functions or mixed types in its conditions";
+  return "an index is probably missing on the columns that it filters, joins or sorts by";
 }
 
 const char* lock_advice(const Expense& one) {
@@ -91,12 +80,39 @@ void blame_disk_for_commits(pb::Workload& sum) {
   const auto disk = find(Expense::DISK), commits = find(Expense::COMMITS);
   if (disk == all.end() || commits == all.end() || disk->time_us() < commits->time_us() / 4) return;
   disk->set_waited_us(commits->waited_us());
+  disk->set_is_problem(disk->is_problem() || commits->is_problem());
   all.erase(commits);
 }
 
 }  // namespace
 
+Diagnosis diagnose_statement(const Expense& one) {
+  const std::string times = times_of(one, "call");
+  const std::uint64_t scanned = ratio_of(one.scanned(), one.count()), rows = ratio_of(one.rows(), one.count());
+  if (scanned >= kLargeScanRows)
+    return {one, "scan",
+            "Full scan: " + times + ", each scanning " + std::to_string(scanned) + " rows for " + std::to_string(rows),
+            scan_advice(one)};
+  const std::uint64_t percent = ratio_of(one.count() * 100, one.all_calls());
+  const std::string trips = ", and their round trips about " + rounded_time(cost_us(one) - one.time_us());
+  if (ratio_of(one.time_us(), one.count()) >= kLoopCallUs) return {one, "statement", "Statement: " + times, ""};
+  if (one.requests() < kLoopCalls || percent < kLoopPercent || one.statements().empty() ||
+      !lower_case(one.statements(0)).starts_with("select"))
+    return {one, "statement", "Statement: " + times + trips, ""};
+  return {one, "repeated", "Repeated query, " + std::to_string(percent) + " % of all statements: " + times + trips,
+          "if an N+1 loop sends it, fetch the rows together with a join or IN"};
+}
+
+bool is_selective_scan(const Expense& expense) {
+  return ratio_of(expense.scanned(), expense.count()) >= kLargeScanRows && expense.scanned() / 10 > expense.rows();
+}
+
+std::string counted(std::uint64_t count, const std::string& noun) {
+  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
+}
+
 std::string rounded_time(std::uint64_t microseconds) {
+  if (microseconds >= 600 * kLongUs) return std::to_string(microseconds / (60 * kLongUs)) + " min";
   if (microseconds < 1000) return std::to_string(microseconds) + " us";
   const bool is_short = microseconds < 1'000'000;
   const std::uint64_t tenths = is_short ? (microseconds + 50) / 100 : (microseconds + 50'000) / 100'000;
@@ -117,6 +133,9 @@ void add_expense(pb::Workload& sum, const Expense& more) {
         !std::ranges::equal(one.statements(), more.statements()))
       continue;
     if (!more.plan().empty() && (one.plan().empty() || more.max_us() > one.max_us())) one.set_plan(more.plan());
+    if (one.indexes().empty()) *one.mutable_indexes() = more.indexes();
+    one.set_has_tried_indexes(one.has_tried_indexes() || more.has_tried_indexes());
+    one.set_is_problem(one.is_problem() || more.is_problem());
     one.set_count(one.count() + more.count());
     one.set_time_us(one.time_us() + more.time_us());
     one.set_max_us(std::max(one.max_us(), more.max_us()));
@@ -135,28 +154,54 @@ void add_expense(pb::Workload& sum, const Expense& more) {
   *sum.add_expenses() = more;
 }
 
+void add_outage(pb::Workload& sum, const pb::Outage& more) {
+  pb::Outage* const last = sum.outages().empty() ? nullptr : &*sum.mutable_outages()->rbegin();
+  if (last == nullptr || last->to_ms() != more.from_ms() || last->is_down() != more.is_down())
+    return sum.add_outages()->CopyFrom(more);
+  last->set_to_ms(more.to_ms());
+  last->set_waited_us(last->waited_us() + more.waited_us());
+  last->set_failed(last->failed() + more.failed());
+}
+
 void add_workload(pb::Workload& sum, const pb::Workload& more, int expenses_max) {
   sum.set_node(more.node());
   sum.set_minute_ms(more.minute_ms());
   sum.set_syncs(sum.syncs() + more.syncs());
   sum.set_sync_us(sum.sync_us() + more.sync_us());
   for (const Expense& expense : more.expenses()) add_expense(sum, expense);
+  for (const pb::Outage& outage : more.outages()) add_outage(sum, outage);
+  sum.mutable_timeline()->MergeFrom(more.timeline());
   if (sum.expenses_size() > expenses_max) keep_worst(sum, expenses_max);
 }
 
 void keep_worst(pb::Workload& workload, int expenses_max) {
   auto& all = *workload.mutable_expenses();
   std::sort(all.pointer_begin(), all.pointer_end(), [](const Expense* a, const Expense* b) {
-    return std::pair(cost_us(*a), b->kind()) > std::pair(cost_us(*b), a->kind());
+    return std::pair(rank_of(*a), b->kind()) > std::pair(rank_of(*b), a->kind());
   });
   if (all.size() > expenses_max) all.DeleteSubrange(expenses_max, all.size() - expenses_max);
+}
+
+void count_problems_once(pb::Workload& workload) {
+  blame_disk_for_commits(workload);
+  keep_worst(workload, kExpensesSummed);
+  std::map<std::string, Expense*> worst;  // by its last statement
+  for (Expense& one : *workload.mutable_expenses()) {
+    if (!one.is_problem() || one.statements().empty() || one.idle_us() > one.time_us() / 2) continue;
+    Expense& first = *worst.emplace(*one.statements().rbegin(), &one).first->second;
+    if (&first == &one || first.kind() == one.kind()) continue;
+    one.set_is_problem(false);
+    if (first.indexes().empty()) *first.mutable_indexes() = one.indexes();
+  }
 }
 
 std::vector<pb::Workload> best_copies(const std::vector<pb::Workload>& copies) {
   const auto total = [](const pb::Workload& workload) {
     std::uint64_t sum = workload.sync_us();
     for (const Expense& expense : workload.expenses()) sum += cost_us(expense);
-    return sum;
+    for (const pb::Outage& outage : workload.outages())
+      sum += outage.waited_us() + (1000 * static_cast<std::uint64_t>(outage.to_ms() - outage.from_ms()));
+    return std::pair(sum, workload.timeline_size());  // an earlier release has none
   };
   std::vector<pb::Workload> best;
   for (const pb::Workload& copy : copies) {
@@ -172,10 +217,13 @@ std::vector<pb::Workload> best_copies(const std::vector<pb::Workload>& copies) {
 std::vector<Diagnosis> diagnose(const std::vector<pb::Workload>& workloads) {
   pb::Workload sum;
   for (const pb::Workload& workload : workloads) add_workload(sum, workload, kExpensesSummed);
-  blame_disk_for_commits(sum);
+  count_problems_once(sum);
   keep_worst(sum, kExpensesKept);
   std::vector<Diagnosis> out;
-  for (const Expense& expense : sum.expenses()) out.push_back(diagnose_expense(expense));
+  for (const Expense& expense : sum.expenses()) {
+    out.push_back(diagnose_expense(expense));
+    if (!expense.indexes().empty()) out.back().advice = "an index is missing, and the query planner would use it";
+  }
   return out;
 }
 

@@ -24,38 +24,61 @@ void Recorder::stop() {
   if (loop_.stopping()) return;
   loop_.stop();
   const std::lock_guard lock(mutex_);
-  if (store::Store* const store = node_.store_if_open()) save(*store);
+  store::Store* const store = node_.store_if_open();
+  if (store == nullptr) return;
+  open(*store).marked_ms = 0;
+  watch_leader(*store);
+  save(*store);
 }
 
 Recorder::Open& Recorder::open(store::Store& store) {
   if (open_) return *open_;
   begun_ms_ = unix_ms(node_.clock().wall());
-  return open_.emplace(store);
+  Open& opened = open_.emplace(store, node_.clock());
+  if (opened.files.add_downtime(node_.identity().node_id, begun_ms_)) opened.watch.restarted(begun_ms_);
+  return opened;
+}
+
+void Recorder::watch_leader(store::Store& store) {
+  Open& state = open(store);
+  const std::int64_t now_ms = unix_ms(node_.clock().wall());
+  const auto total = [this](const char* name) {
+    return static_cast<std::uint64_t>(node_.metrics().counter("proxy", name).value());
+  };
+  const std::optional<SteadyTime> heard = store.is_leader() ? std::nullopt : store.raft_status().leader_contact;
+  const std::int64_t silent_ms = heard ? (node_.clock().now() - *heard) / std::chrono::milliseconds(1) : 0;
+  state.watch.sample({now_ms, store.knows_leader(), store.term().value, total("leader_wait_us"),
+                      total("leader_wait_failures"), silent_ms},
+                     state.outages);
+  if (state.watch.is_watching() && std::exchange(state.marked_ms, now_ms) / 1000 != now_ms / 1000)
+    state.files.mark_alive(now_ms);
 }
 
 Pause Recorder::pass() {
   store::Store* const store = node_.store_if_open();
-  if (store == nullptr) return kQuietInterval;
+  if (store == nullptr) return kBusyInterval;  // the time until it opens counts as an outage
   const std::lock_guard lock(mutex_);
   const SteadyTime now = node_.clock().now();
   const Pause interval = sampled_ ? std::min<Pause>(now - *sampled_, kQuietInterval) : kBusyInterval;
   const WorkloadMeter::Seen seen = open(*store).meter.sample(interval);
+  watch_leader(*store);
   has_led_ |= store->is_leader();
   if (seen.holder.max_us() >= kLongHoldUs) note_holder(*store, seen.holder);
   if (unix_ms(node_.clock().wall()) / kSaveIntervalMs != begun_ms_ / kSaveIntervalMs) save(*store);
   if (seen.is_in_use) in_use_until_ = now + kUseLasts;
   if (now < in_use_until_) in_use_();
   sampled_ = now < in_use_until_ && store->is_leader() ? std::optional(now) : std::nullopt;
-  return sampled_ ? kBusyInterval : kQuietInterval;
+  return now < in_use_until_ || open(*store).watch.lacks_leader() ? kBusyInterval : kQuietInterval;
 }
 
 void Recorder::save(store::Store& store) {
   pb::LookRequest request;
   pb::Workload& workload = *request.mutable_workload() = open(store).meter.take();
+  workload.mutable_outages()->Swap(open(store).outages.mutable_outages());
   workload.set_node(node_.identity().node_id);
   workload.set_minute_ms(minute_of(std::exchange(begun_ms_, unix_ms(node_.clock().wall()))));
   const bool is_shared = std::exchange(has_led_, false) || store.is_leader();
-  if (workload.expenses().empty() && workload.sync_us() < 10 * kSlowSyncUs) return;
+  if (workload.expenses().empty() && workload.outages().empty() && workload.sync_us() < 10 * kSlowSyncUs) return;
   for (pb::Expense& expense : *workload.mutable_expenses()) {
     expense.set_first_ms(workload.minute_ms());
     expense.set_last_ms(workload.minute_ms());
@@ -67,7 +90,9 @@ void Recorder::save(store::Store& store) {
 
 void Recorder::report(store::Store& store, const pb::Period& period, pb::LookResponse& out) {
   const std::lock_guard lock(mutex_);
+  watch_leader(store);
   if (period.to_ms() > begun_ms_) save(store);
+  out.set_records_outages(true);
   open(store).files.read(period, out);
 }
 

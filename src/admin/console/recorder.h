@@ -13,6 +13,7 @@
 #include "base/loop.h"
 #include "console/diagnosis_rules.h"
 #include "console/members.h"
+#include "console/outage_rules.h"
 #include "console/workload_files.h"
 #include "console/workload_meter.h"
 
@@ -31,12 +32,16 @@ class Recorder {
 
  private:
   struct Open {
-    explicit Open(store::Store& store) : meter(store), files(store.disk(), store.data_dir()) {}
+    Open(store::Store& store, const Clock& clock) : meter(store, clock), files(store.disk(), store.data_dir()) {}
     WorkloadMeter meter;
     WorkloadFiles files;
+    OutageWatch watch;
+    pb::Workload outages;  // since the last save
+    std::int64_t marked_ms = 0;
   };
   Pause pass();
-  Open& open(store::Store& store);  // these two with mutex_ held
+  Open& open(store::Store& store);  // these three with mutex_ held
+  void watch_leader(store::Store& store);
   void save(store::Store& store);
   void note_holder(store::Store& store, const pb::Expense& holder);
 

@@ -6,7 +6,7 @@
 #include <map>
 
 #include "base/strings.h"
-#include "console/diagnosis_rules.h"
+#include "console/verdict_rules.h"
 
 namespace rq::console {
 namespace {
@@ -18,7 +18,45 @@ pb::Workload* same_minute(Minutes& minutes, const pb::Workload& wanted) {
   return nullptr;
 }
 
+// An outage can extend beyond the minute with which it is stored.
+pb::Workload part_within(pb::Workload minute, const pb::Period& period) {
+  judge_minute(minute);
+  const auto outages = std::move(*minute.mutable_outages());
+  if (minute.minute_ms() < period.from_ms() || minute.minute_ms() >= period.to_ms()) minute.Clear();
+  minute.clear_outages();
+  for (pb::Outage outage : outages) {
+    if (outage.to_ms() < period.from_ms() || outage.from_ms() >= period.to_ms()) continue;
+    outage.set_from_ms(std::max(outage.from_ms(), period.from_ms()));
+    outage.set_to_ms(std::min(outage.to_ms(), period.to_ms()));
+    add_outage(minute, outage);
+  }
+  return minute;
+}
+
 }  // namespace
+
+void WorkloadFiles::mark_alive(std::int64_t now_ms) {
+  auto file = disk_.open(dir_ + "/alive", io::OpenMode::CreateOrOpen);
+  if (!file && disk_.make_dirs(dir_)) file = disk_.open(dir_ + "/alive", io::OpenMode::CreateOrOpen);
+  if (file) (void)(*file)->write_at(0, std::to_string(now_ms));
+}
+
+bool WorkloadFiles::add_downtime(const std::string& node, std::int64_t now_ms) {
+  const auto alive_ms = to_number<std::int64_t>(io::read_file(disk_, dir_ + "/alive", 20).value_or(""));
+  if (!alive_ms) return false;
+  for (std::int64_t from_ms = std::max(*alive_ms, now_ms - (kHours * kHourMs)); from_ms < now_ms;) {
+    pb::Workload part;  // one for each file
+    part.set_node(node);
+    part.set_minute_ms(minute_of(from_ms));
+    pb::Outage& outage = *part.add_outages();
+    outage.set_is_down(true);
+    outage.set_from_ms(from_ms);
+    from_ms = std::min(now_ms, ((from_ms / kHourMs) + 1) * kHourMs);
+    outage.set_to_ms(from_ms);
+    add(part);
+  }
+  return true;
+}
 
 void WorkloadFiles::add(const pb::Workload& workload) {
   pb::Workload* const known = same_minute(unsaved_, workload);
@@ -29,9 +67,12 @@ void WorkloadFiles::add(const pb::Workload& workload) {
 void WorkloadFiles::read(const pb::Period& period, pb::LookResponse& out) const {
   std::map<std::string, pb::Workload> sums;
   const auto add_all = [&](const auto& minutes) {
-    for (const pb::Workload& one : minutes)
-      if (one.minute_ms() >= period.from_ms() && one.minute_ms() < period.to_ms())
-        add_workload(sums[one.node()], one, kExpensesSummed);
+    for (const pb::Workload& one : minutes) {
+      pb::Workload part = part_within(one, period);
+      if (part.ByteSizeLong() == 0) continue;
+      part.set_node(one.node());
+      add_workload(sums[one.node()], part, kExpensesSummed);
+    }
   };
   add_all(unsaved_);
   if (!unsaved_.empty()) out.set_record_warning("its newest records are only in memory; check its disk space");

@@ -28,6 +28,10 @@ class WorkloadFiles {
   void add(const pb::Workload& workload);                            // to that of the same node and minute
   void read(const pb::Period& period, pb::LookResponse& out) const;  // sets `recorded` and `record_warning`
 
+  void mark_alive(std::int64_t now_ms);  // the last time at which the node is known to have run
+  // Records the time since the mark of the previous process as an outage. False: there is no mark.
+  bool add_downtime(const std::string& node, std::int64_t now_ms);
+
  private:
   using Hours = std::deque<std::int64_t>;
   [[nodiscard]] std::string path_of(std::int64_t hour) const { return dir_ + "/" + std::to_string(hour); }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "console/diagnosis_rules.h"
+#include "console/index_advisor.h"
 #include "sql/statement_facts.h"
 #include "transaction/transactions.h"
 
@@ -15,9 +16,10 @@ using sql::Statements;
 using transaction::TransactionFacts;
 
 constexpr auto kLongWrite = std::chrono::milliseconds(100);
-constexpr std::uint64_t kLeastCostUs = 10'000;  // so that a database with little to do writes no record
-constexpr int kExpensesTaken = 12;              // each is compiled
-constexpr std::size_t kRequestsListed = 300;    // more than the read pool runs
+constexpr auto kAdviceTime = std::chrono::seconds(1);  // of each minute
+constexpr std::uint64_t kLeastCostUs = 10'000;         // so that a database with little to do writes no record
+constexpr int kExpensesTaken = 12;                     // each is compiled
+constexpr std::size_t kRequestsListed = 300;           // more than the read pool runs
 
 Expense sampled_expense(Expense::Kind kind, std::uint64_t interval_us, std::size_t waiters) {
   Expense out;
@@ -53,6 +55,23 @@ bool has_query_plan(std::string_view sql) {
   sql::StatementScanner(sql).next(first);
   const auto verbs = {Select, With, Insert, Replace, Update, Delete};
   return std::ranges::count(verbs, first.verb) != 0;
+}
+
+// Only statements count the rows that they scan, and not those of an automatic index.
+bool may_need_index(const Expense& one, const std::string& plan) {
+  if (one.kind() != Expense::STATEMENT)
+    return one.max_us() >= whole_us(kLongWrite) && one.idle_us() <= one.time_us() / 2;
+  return is_selective_scan(one) || plan.find(" USING AUTOMATIC ") != std::string::npos;
+}
+
+Result<std::vector<std::string>> read_schema(store::Store& store) {
+  Result<std::vector<std::string>> script = fail(Errc::NotOpen);
+  store.with_database([&] {
+    const auto reader = sql::Connection::open(
+        sql::Purpose::Reader, {.path = store.database_path(), .cache_kib = 64, .extensions = store.extensions()});
+    if (reader) script = schema_script(**reader);
+  });
+  return script;
 }
 
 }  // namespace
@@ -158,6 +177,26 @@ void WorkloadMeter::add_statements() {
   }
 }
 
+// `expense.plan()` is still the SQL with its values, on which the use of a partial index or LIKE depends.
+void WorkloadMeter::add_indexes(Expense& expense) {
+  const SteadyTime begun = clock_.now();
+  if (begun >= advice_until_) {
+    advice_.clear();
+    advice_until_ = begun + std::chrono::minutes(1);
+    advice_time_left_ = kAdviceTime;
+  }
+  const auto [known, is_new] = advice_.try_emplace(*expense.statements().rbegin(), fail(Errc::Timeout));
+  if (is_new && advice_time_left_.count() > 0) {
+    if (const auto schema = read_schema(store_))
+      known->second = advise_indexes(*schema, expense.plan(),
+                                     {clock_, begun + advice_time_left_, store_.foreign_keys()});
+    advice_time_left_ -= clock_.now() - begun;
+  }
+  if (!known->second) return;
+  expense.set_has_tried_indexes(true);
+  for (const std::string& index : *known->second) expense.add_indexes(index);
+}
+
 pb::Workload WorkloadMeter::take() {
   sample_log();
   add_statements();
@@ -169,6 +208,7 @@ pb::Workload WorkloadMeter::take() {
   for (Expense& expense : expenses) {
     for (std::string& sql : *expense.mutable_statements()) sql = redact(sql);
     const std::string plan = has_query_plan(expense.plan()) ? store_.plan_of(expense.plan()) : "";
+    if (has_query_plan(expense.plan()) && may_need_index(expense, plan)) add_indexes(expense);
     expense.set_plan(plan.substr(0, Statements::kTextBytes));
   }
   return out;

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "console/blame_rules.h"
 #include "console/console.pb.h"
@@ -17,7 +18,7 @@ namespace rq::console {
 
 class WorkloadMeter {
  public:
-  explicit WorkloadMeter(store::Store& store) : store_(store) {}
+  WorkloadMeter(store::Store& store, const Clock& clock) : store_(store), clock_(clock) {}
 
   struct Seen {
     bool is_in_use = false;
@@ -34,12 +35,18 @@ class WorkloadMeter {
   bool sample_log();
   bool sample_long_write(const LockWaits& waits, std::size_t queued, std::uint64_t interval_us);
   void add_statements();
+  void add_indexes(pb::Expense& expense);
 
-  store::Store& store_;  // outlives this
-  pb::Workload sum_;     // until take(), statements are shapes, and a plan is the SQL to explain
+  store::Store& store_;  // outlives this, as does the clock
+  const Clock& clock_;
+  pb::Workload sum_;  // until take(), statements are shapes, and a plan is the SQL to explain
   std::map<std::string, std::uint64_t> held_us_;  // by TransactionFacts::key
   Timed syncs_, commits_;
   std::int64_t proposals_ = 0;
+  // Of the current minute, by statement.
+  std::map<std::string, Result<std::vector<std::string>>> advice_;
+  std::chrono::nanoseconds advice_time_left_{0};
+  SteadyTime advice_until_;
 };
 
 }  // namespace rq::console

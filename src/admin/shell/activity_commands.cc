@@ -55,6 +55,9 @@ std::string without_columns(std::string sql) {
   return sql;
 }
 
+// A server of an earlier release gives no verdict.
+bool is_problem(const Json& cause) { return !cause.has("problem") || cause["problem"].truth(); }
+
 std::string cause_text(const Json& cause) {
   std::string out = cause["summary"].text() + "\n";
   const auto line = [&out](const char* label, std::string text) {
@@ -62,14 +65,30 @@ std::string cause_text(const Json& cause) {
         text, [](unsigned char byte) { return byte < ' '; }, ' ');
     if (!text.empty()) out.append("   ").append(label).append(text).append("\n");
   };
-  std::string when = time_of(cause["first"], "%F %H:%M");
-  if (cause["last"].text() != cause["first"].text()) when += " to " + time_of(cause["last"], "%F %H:%M");
+  const bool has_seconds = to_number<std::int64_t>(cause["first"].text()).value_or(0) % 60'000 != 0;  // an outage
+  const char* const format = has_seconds ? "%F %T" : "%F %H:%M";
+  std::string when = time_of(cause["first"], format);
+  if (const std::string last = time_of(cause["last"], format); last != when) when += " to " + last;
   for (const Json& node : cause["nodes"].elements()) when += ", node " + node.text();
   line("when: ", cause.has("user") ? when + ", user " + cause["user"].text() : when);
   for (const Json& sql : cause["statements"].elements()) line("sql:  ", without_columns(sql.text()));
   line("plan: ", cause["plan"].text());
-  line("fix:  ", cause["advice"].text());
+  if (is_problem(cause) || !cause["indexes"].elements().empty()) line("fix:  ", cause["advice"].text());
+  for (const Json& index : cause["indexes"].elements()) line("      ", index.text());
   return out;
+}
+
+std::string slow_text(const Json& report, bool shows_all) {
+  const auto& causes = report["causes"].elements();
+  const auto wanted = shows_all ? causes.size() : static_cast<std::size_t>(std::ranges::count_if(causes, is_problem));
+  const std::size_t shown = shows_all ? wanted : std::min(wanted, kSlowCauses);
+  std::string out = time_of(report["from"], "%F %H:%M") + " to " + time_of(report["to"], "%F %H:%M %Z");
+  if (report.has("verdict")) out = report["verdict"].text() + " (" + out + ")";
+  if (causes.empty()) return out + ": nothing expensive is recorded\n";
+  out += shown == 0 ? "; .slow all lists the ordinary work\n" : ", the worst cause first\n";
+  for (std::size_t i = 0; i < shown; ++i)
+    out += std::to_string(i + 1) + (is_problem(causes[i]) ? ". " : ". (ordinary) ") + cause_text(causes[i]);
+  return shown < wanted ? out + ".slow all lists the others\n" : out;
 }
 
 }  // namespace
@@ -146,16 +165,13 @@ void Session::run_top(const std::string& argument) {
 
 void Session::run_slow(const std::string& argument) {
   const std::int64_t now = unix_ms(SystemClock().wall()) / 1000 + 1;
-  const Result<Period> period = parse_period(argument, now);
+  const bool shows_all = argument == "all" || argument.starts_with("all ");
+  const Result<Period> period = parse_period(argument.substr(shows_all ? 3 : 0), now);
   if (!period) return error(period.error().detail);
   const std::string query = "?from=" + std::to_string(period->from * 1000) + "&to=" + std::to_string(period->to * 1000);
   const std::optional<Json> json = request_activity({.method = "GET", .target = "activity/slow" + query});
   if (!json) return;
-  const auto& causes = (*json)["causes"].elements();
-  print(time_of((*json)["from"], "%F %H:%M") + " to " + time_of((*json)["to"], "%F %H:%M %Z") +
-        (causes.empty() ? ": nothing expensive is recorded\n" : ", the worst cause first\n"));
-  for (std::size_t i = 0; i < std::min(causes.size(), kSlowCauses); ++i)
-    print(std::to_string(i + 1) + ". " + cause_text(causes[i]));
+  print(slow_text(*json, shows_all));
   if (std::chrono::seconds(now - period->from) > std::chrono::days(7)) note("records are deleted after 7 days");
   note_incomplete((*json)["nodes"]);
 }

@@ -54,7 +54,8 @@ const std::vector<Session::Command>& Session::commands() {
       {".erase", "", "Erase deleted data from the files of all nodes", &Session::run_erase, {}, true},
     });
     group("Find out what is slow", {
-      {".slow", "[PERIOD]", "Explain what was slow, as in 2h or 14:00-15:00", &Session::run_slow, {"yesterday"}, true},
+      {".slow", "[PERIOD]", "Explain what was slow, as in 2h or 14:00-15:00", &Session::run_slow, {"yesterday"}, true,
+       "It lists only problems. For the ordinary work too, use .slow all [PERIOD]"},
       {".activity", "", "Show running statements and open transactions of all nodes", &Session::run_activity, {}, true},
       {".cancel", "ID", "Cancel a statement or transaction listed by .activity", &Session::run_cancel, {}, true},
       {".top", "[N]", "Show the N statements that took the most time (default 20)", &Session::run_top, {}, true},

@@ -87,6 +87,23 @@ RemoteNames remote_names(const SqlCall& call) {
   return {"remote_requests", "remote_requests_failed", "remote Request not authorized"};
 }
 
+// For the activity record. A driver retries by itself, so its refusal costs the driver's pause and is no failure.
+// Drivers look for the leader with queries that ask for a redirect.
+void count_leader_wait(const Dispatcher::Context& context, const SqlCall& call) {
+  constexpr auto kDriverPause = std::chrono::milliseconds(250);
+  const Errc code = call.route.error().code;
+  const bool has_failed = call.route.state() == State::Failed && (awaits_leader(code) || code == Errc::LeadershipLost);
+  if (!has_failed && !call.route.has_waited()) return;
+  std::chrono::nanoseconds waited = context.clock.now() - call.begun;
+  const routing::Cluster cluster = context.cluster();
+  const bool has_backed_off = cluster.leader == routing::Cluster::Leader::Unknown &&
+                              cluster.now >= cluster.had_leader_at + (2 * kDriverPause);
+  const bool is_driver = call.options.numbered || (call.routing.redirect && call.request.kind() == pb::Request::QUERY);
+  if (has_failed && call.options.numbered && has_backed_off) waited += kDriverPause;
+  if (has_failed && !is_driver) context.metrics.counter("proxy", "leader_wait_failures").add();
+  context.metrics.counter("proxy", "leader_wait_us").add(waited / std::chrono::microseconds(1));
+}
+
 }  // namespace
 
 // This class and the next borrow the call's request while the store has it.
@@ -265,6 +282,7 @@ void Dispatcher::responded(const Call& call, SqlReply&& reply) {
     roll_back_at_leader(*call);
   const bool is_stale = command::is_stale(command::decode_rejection(reply.outcome.error));
   if (route.responded(is_stale ? Response::Refusal : Response::Outcome) != State::Succeeded) return advance(call);
+  count_leader_wait(context_, *call);
   call->finish(std::move(reply));
 }
 
@@ -293,6 +311,7 @@ void Dispatcher::advance(const Call& call) {
     case State::Waiting:
       return context_.try_later([this, waiting = std::make_shared<Waiting>(call)] { start(waiting->take()); });
     case State::Failed:
+      count_leader_wait(context_, *call);
       return call->finish(reply_for(*call, call->route.error()));
     case State::Resolving:  // the event that leads to one of these has what it needs
     case State::Succeeded:
