@@ -7,6 +7,7 @@ from urllib.parse import quote, urlencode
 
 from browser import Keys
 from harness import Cluster, wait_for
+from selenium.webdriver import ActionChains
 
 IMAGE = "<img src=x onerror=alert(1)>"  # as the name of a table, of a column, and as a value
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n) SELECT count(*) FROM n"
@@ -485,6 +486,32 @@ def test_what_runs_is_seen_and_stopped(console):
     browser.click("Explain", ".causes")
     browser.wait(".causes ol", "WITH RECURSIVE")
     assert not browser.barriers(), browser.barriers()
+
+
+def test_a_click_on_a_peak_explains_it(console):
+    node, browser = console.node, console.browser
+    node.execute(f'CREATE TABLE peak(id INTEGER PRIMARY KEY, "{IMAGE}")')
+    node.execute(ENDLESS.replace("SELECT count(*) FROM n", "INSERT INTO peak SELECT i, i FROM n LIMIT 50000"))
+    node.json("POST", "/db/query", [f'SELECT id FROM peak WHERE "{IMAGE}" = 0'] * 50)
+    browser.open(node, "#/queries")
+    browser.wait(".causes > p", "cost clients about")
+    browser.wait(".causes ol", f'ON "peak" ("{IMAGE}");')
+    whole = browser.text(".causes > p")
+
+    def click_at(share):
+        plot = browser.find(".causes .u-over")
+        offset = (share - 0.5) * (plot.size["width"] - 4)
+        ActionChains(browser.driver).move_to_element_with_offset(plot, offset, 0).click().perform()
+
+    click_at(0)
+    browser.wait(".causes > p", "Nothing was wrong")
+    assert not browser.text(".causes ol")
+    click_at(1)
+    browser.wait(".causes ol", 'ON "peak"')
+    assert 0 < browser.find(".causes .u-select").size["width"] < browser.find(".causes .u-over").size["width"] / 2
+    assert not browser.barriers(), browser.barriers()
+    browser.click("Whole period", ".causes")
+    assert browser.text(".causes > p") == whole and not browser.complaints()
 
 
 def test_a_write_that_blocks_the_cluster_is_seen_and_stopped(console):

@@ -14,9 +14,13 @@ import { el, setText } from "./el.js";
  * @property {string} [sync]  graphs of the same name share their cursor
  * @property {number} [height]
  * @property {boolean} [whole]  the axis has whole numbers only
+ * @property {boolean} [bars]  later series cover earlier ones
+ * @property {number} [least]  the axis reaches at least this value
+ * @property {(index: number) => void} [onpick]  a click, with the index of the nearest time
  */
 
 const kWhole = Array.from({ length: 10 }, (_, i) => [1, 2, 5].map((step) => step * 10 ** i)).flat();
+const kDay = 86_400;
 const styles = el("link", { rel: "stylesheet", href: "vendor/uplot.css" });
 
 export class Chart {
@@ -27,6 +31,8 @@ export class Chart {
   #data = [];
   /** @type {[number, number]} */
   #range = [0, 1];
+  /** @type {[number, number] | null} */
+  #selected = null;
   #values;
   #host = el("div", { class: "plot" });
   root;
@@ -76,6 +82,18 @@ export class Chart {
     this.#tell();
   }
 
+  /** @param {[number, number] | null} range  in seconds, to be shaded */
+  select(range) {
+    this.#selected = range;
+    if (this.#plot) this.#shade(this.#plot);
+  }
+
+  /** @param {uPlot} plot */
+  #shade(plot) {
+    const [left, right] = this.#selected?.map((time) => plot.valToPos(time, "x")) ?? [0, 0];
+    plot.setSelect({ left, width: right - left, top: 0, height: plot.over.clientHeight }, false);
+  }
+
   destroy() {
     this.#resized.disconnect();
     window.removeEventListener("theme", this.#redraw);
@@ -112,10 +130,15 @@ export class Chart {
         cursor: { y: false, drag: { x: false, y: false }, sync: { key: this.#options.sync ?? "" } },
         scales: {
           x: { time: true, range: () => this.#range },
-          y: { range: (_, _low, high) => [0, high > 0 ? high * 1.1 : 1] },
+          y: { range: (_, _low, high) => [0, Math.max(high > 0 ? high * 1.1 : 1, this.#options.least ?? 0)] },
         },
         axes: [
-          { ...axis, size: 22, space: 60, values: (_, times) => times.map(timeOfDay) },
+          {
+            ...axis,
+            size: 22,
+            space: 60,
+            values: (_, times, _axis, _space, step) => times.map(step < kDay ? timeOfDay : day),
+          },
           {
             ...axis,
             size: 62,
@@ -131,15 +154,27 @@ export class Chart {
             stroke: color(`--c${colorOf(series, i)}`),
             width: 1.5,
             points: { show: false },
+            ...(this.#options.bars && {
+              paths: uPlot.paths.bars?.({ size: [0.9, 60] }),
+              fill: color(`--c${colorOf(series, i)}`),
+              width: 0,
+            }),
           })),
         ],
-        hooks: { setCursor: [() => this.#tell()] },
+        hooks: { setCursor: [() => this.#tell()], draw: [(plot) => this.#shade(plot)] },
       },
       /** @type {any} */ (this.#data),
       this.#host,
     );
+    const plot = this.#plot;
+    plot.over.addEventListener("click", (event) =>
+      this.#options.onpick?.(plot.posToIdx(event.clientX - plot.over.getBoundingClientRect().left)),
+    );
   }
 }
+
+/** @param {number} seconds */
+const day = (seconds) => new Date(seconds * 1000).toLocaleDateString("en-GB", { day: "numeric", month: "short" });
 
 /** @param {Series} series @param {number} i */
 const colorOf = (series, i) => series.color ?? (i % 8) + 1;

@@ -3,7 +3,7 @@ import { ApiError, api, can, inWords, isAbort } from "../lib/api.js";
 import { isOwn } from "../lib/db.js";
 import { notify } from "../lib/dialog.js";
 import { el, setText } from "../lib/el.js";
-import { clock } from "../lib/format.js";
+import { clock, dateTime } from "../lib/format.js";
 import { inTime } from "../lib/results.js";
 import { slowPanel } from "../lib/slow.js";
 
@@ -166,7 +166,7 @@ export async function show(view) {
         ),
       );
     uses.replaceChildren(...rows);
-    since.textContent = top.since ? `since ${new Date(top.since).toLocaleString()}, without values` : "";
+    since.textContent = top.since ? `since ${dateTime(top.since)}, without values` : "";
   };
   const cancel = async (/** @type {Running} */ one) => {
     try {
@@ -200,10 +200,10 @@ export async function show(view) {
   view.signal.addEventListener("abort", () => clearInterval(timer));
 }
 
-/** @param {string} text */
-function open(text) {
+/** @param {string} text @param {string} [shown] */
+function open(text, shown = text) {
   const href = `#/query?${new URLSearchParams({ sql: text })}`;
-  return el("a", { href, class: "sql", title: text, text: text.slice(0, 400) });
+  return el("a", { href, class: "sql", title: text, text: shown.slice(0, 400) });
 }
 
 /** What the lists lack of this node. @param {Member} node */
