@@ -6,89 +6,33 @@
 
 #include "base/letters.h"
 #include "base/strings.h"
-#include "text/config_object.h"
+#include "text/moment.h"
 
 namespace rq::history {
 namespace {
 
 constexpr std::string_view kForms =
-    "a point is `latest`, a time with a zone (2026-03-01T14:30:00Z, 2026-03-01T15:30:00+01:00), a time ago (-15m, -2h, "
-    "-1d), a log index (8812), or before:8812";
-constexpr std::string_view kBefore = "before:", kDigits = "0123456789", kSpaces = " \t\r\n";
+    "a point is `latest`, a time with a zone (2026-03-01T14:30:00Z, 15:30+01:00, yesterday 2pm UTC), a time ago (-15m, "
+    "2 hours ago), a log index (8812), or before:8812";
+constexpr std::string_view kBefore = "before:", kSpaces = " \t\r\n";
 constexpr std::size_t kShownMax = 80;
+constexpr std::int64_t kDaySeconds = 86'400;
 
-// Consumes a text from left to right. After a mismatch, failed() stays true.
-class Scanner {
- public:
-  explicit Scanner(std::string_view text) : rest_(text) {}
-
-  int number(std::size_t digits, int max) {
-    const auto value = to_number<std::uint64_t>(rest_.substr(0, digits));
-    failed_ |= rest_.size() < digits || !value || *value > static_cast<std::uint64_t>(max);
-    if (failed_) return 0;
-    rest_.remove_prefix(digits);
-    return static_cast<int>(value.value_or(0));
-  }
-  int milliseconds() {
-    const std::size_t digits = std::min(rest_.find_first_not_of(kDigits), rest_.size());
-    failed_ |= digits == 0;
-    std::string fraction(rest_.substr(0, digits));
-    rest_.remove_prefix(digits);
-    fraction.resize(3, '0');
-    return static_cast<int>(to_number<std::uint64_t>(fraction).value_or(0));
-  }
-  bool take(std::string_view word) {
-    if (!rest_.starts_with(word)) return false;
-    rest_.remove_prefix(word.size());
-    return true;
-  }
-  void expect(std::string_view word) { failed_ |= !take(word); }
-  bool at_end() const { return rest_.empty(); }
-  bool failed() const { return failed_; }
-
- private:
-  std::string_view rest_;
-  bool failed_ = false;
-};
-
-// The offset from UTC. A space stands for the "+" that a query string has lost, unless it could stand for the ":"
-// before the seconds.
-std::chrono::minutes scan_zone(Scanner& in, bool after_seconds) {
-  const bool space = in.take(" ");
-  if (in.take("z") || in.take("utc")) return {};
-  const bool west = in.take("-");
-  if (!west && !in.take("+") && !(space && after_seconds)) in.expect("+");
-  std::chrono::minutes offset = std::chrono::hours(in.number(2, 23));
-  if (in.take(":") || !in.at_end()) offset += std::chrono::minutes(in.number(2, 59));
-  return west ? -offset : offset;
-}
-
-// `text` is in lower case. The detail of an error is the cause alone.
-Result<Point> parse_time(std::string_view text) {
-  using namespace std::chrono;  // NOLINT(google-build-using-namespace)
-  Scanner in(text);
-  const year y(in.number(4, 9999));
-  in.expect("-");
-  const month m(static_cast<unsigned>(in.number(2, 99)));
-  in.expect("-");
-  const year_month_day date(y, m, day(static_cast<unsigned>(in.number(2, 99))));
-  if (in.failed()) return fail(Errc::BadRequest);
-  if (!date.ok()) return fail(Errc::BadRequest, "there is no such date");
-  if (in.at_end()) return fail(Errc::BadRequest, "it has no time of day and no time zone");
-  if (!in.take(" ")) in.expect("t");
-  milliseconds time = hours(in.number(2, 23));
-  in.expect(":");
-  time += minutes(in.number(2, 59));
-  const bool has_seconds = in.take(":");
-  if (has_seconds) {
-    time += seconds(in.number(2, 59));
-    if (in.take(".") || in.take(",")) time += milliseconds(in.milliseconds());
-  }
-  if (!in.failed() && in.at_end())
+// `typed` is in lower case. The detail of an error is the cause alone. A point can replace the data, and is read on
+// machines in different zones, so it must not be open to interpretation.
+Result<Point> parse_time(std::string_view typed, WallTime now) {
+  const std::optional<text::Moment> moment = text::parse_moment(std::string(typed));
+  if (!moment || (moment->may_be_range && moment->day.empty())) return fail(Errc::BadRequest);
+  if (moment->may_be_length) return fail(Errc::BadRequest, "it is a length of time; append `ago`");
+  if (moment->ago) return Point::at_time(unix_ms(now - *moment->ago));
+  const std::int64_t present = unix_ms(now) / 1000;
+  const std::optional<std::int64_t> time = text::unix_time_of(*moment, present);
+  if (!time) return fail(Errc::BadRequest, "there is no such date");
+  if (!moment->second) return fail(Errc::BadRequest, "it has no time of day and no time zone");
+  if (!moment->utc_offset)
     return fail(Errc::BadRequest, "it has no time zone; append Z for UTC, or an offset such as +01:00");
-  time -= scan_zone(in, has_seconds);
-  if (in.failed() || !in.at_end()) return fail(Errc::BadRequest);
-  return Point::at_time((sys_days(date) + time).time_since_epoch().count());
+  const bool is_yesterday = moment->day.empty() && *time > present;  // the latest occurrence of that time of day
+  return Point::at_time(((*time - (is_yesterday ? kDaySeconds : 0)) * 1000) + moment->millisecond);
 }
 
 Result<Point> parse_form(std::string_view text, WallTime now) {
@@ -98,10 +42,7 @@ Result<Point> parse_form(std::string_view text, WallTime now) {
     if (*index == 0) return fail(Errc::BadRequest, "log indexes begin at 1");
     return Point::at(Index{*index - (before ? 1 : 0)});
   }
-  if (!text.starts_with('-')) return parse_time(text);
-  const std::optional<std::chrono::nanoseconds> ago = text::parse_duration(text.substr(1));
-  if (!ago || ago->count() < 0) return fail(Errc::BadRequest);
-  return Point::at_time(unix_ms(now - *ago));
+  return parse_time(text, now);
 }
 
 }  // namespace
@@ -109,7 +50,7 @@ Result<Point> parse_form(std::string_view text, WallTime now) {
 Result<Point> parse_point(std::string_view text, WallTime now) {
   text = trimmed(text, kSpaces);
   // A capital M could mean months.
-  const bool ambiguous = text.starts_with('-') && text.find('M') != std::string_view::npos;
+  const bool ambiguous = (text.starts_with('-') || text.ends_with("ago")) && text.find('M') != std::string_view::npos;
   Result<Point> point = ambiguous ? Result<Point>(fail(Errc::BadRequest)) : parse_form(lower_case(text), now);
   if (point) return point;
   const std::string& cause = point.error().detail;

@@ -31,8 +31,8 @@ struct Subcommand {
 constexpr std::array kSubcommands = {
     Subcommand{"list", "", "Show the timelines, their restorable ranges, loads, restores and databases", " ",
                " timeline json ", history_list},
-    Subcommand{"log", " [-from POINT] [-to POINT] [-text WORDS] [-user NAME]", "Print the archived write requests",
-               " ", " timeline json from to match user table text full limit ", history_log},
+    Subcommand{"log", " [-from POINT] [-to POINT] [-text WORDS] [-user NAME]", "Print the archived write requests", " ",
+               " timeline json from to match user table text full limit ", history_log},
     Subcommand{"find", " -from POINT -when SQL", "Find the first entry after which a query is true", " from when ",
                " timeline json to each-entry unproven tmp-dir extensions-path extensions-trust ", history_find},
     Subcommand{"undo", " {-id ID[..ID] | -from POINT [-to POINT]} [-text WORDS] [-user NAME] [-o FILE]",
@@ -53,8 +53,8 @@ constexpr std::array kSubcommands = {
 constexpr std::string_view kPoints = R"(
 A POINT is one of:
   latest                 the last archived entry
-  2026-03-01T14:30:00Z   a time with a zone (RFC 3339)
-  -15m                   a time ago
+  2026-03-01T14:30:00Z   a time with a zone; also 15:30+01:00 or "yesterday 2pm UTC"
+  -15m                   a time ago; also "15 minutes ago"
   8812                   the state after the entry with this log index
   before:8812            the state before it
 
