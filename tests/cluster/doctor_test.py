@@ -125,6 +125,10 @@ def test_credentials_come_from_the_users_file_or_the_environment():
         assert_skipped(doctor(node, RQLITE_USER="admin:pw-wrong"), "RQLITE_USER and RQLITE_PASSWORD")
         assert_checked(doctor(node, RQLITE_USER="admin", RQLITE_PASSWORD=ADMIN[1]))
         assert_checked(doctor(node, RQLITE_USER=":".join(ADMIN)))
+        profile = Path(path).with_name("admin.toml")
+        profile.write_text(f'host = "localhost"\nuser = "admin"\npassword = "{ADMIN[1]}"\n')
+        for login in (str(profile), f"rqlite://{':'.join(ADMIN)}@localhost"):
+            assert_checked(doctor(node, "-profile", login, RQLITE_USER="admin:pw-wrong"))
 
         Path(path).write_text("[")  # the node keeps its users
         code, output = doctor(node)

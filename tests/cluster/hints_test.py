@@ -101,6 +101,7 @@ def test_a_mistyped_command_gets_a_hint_and_still_starts_a_node():
         for word, meant in (("docter", ["doctor"]), ("inti", ["init"]), ("./doctor", []), ("data", []), ("help", [])):
             code, output = run(binary, word, "-fk")
             assert code == 1 and hints(output) == meant, (word, output)
+        assert 'did you mean "rqlite -e .status"?' in run(binary, "status", "-fk")[1]
         node = cluster.nodes[0]
         addresses = {"RQLITED_HTTP_ADDR": node.http_addr, "RQLITED_RAFT_ADDR": node.raft_addr}
         for meant in (["doctor"], []):  # the second time, the directory exists

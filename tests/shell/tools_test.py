@@ -192,6 +192,31 @@ class Rqbench(unittest.TestCase):
             self.assertIn(text, done.stderr)
 
 
+class Help(unittest.TestCase):
+    def output(self, *command):
+        done = subprocess.run(command, capture_output=True, text=True, check=True)
+        return done.stdout + done.stderr
+
+    def test_the_short_help_has_a_dozen_flags_and_the_examples(self):
+        for program in (PROGRAMS["rqlited"], PROGRAMS["rqlite"]):
+            short, full = self.output(program, "help"), self.output(program, "-h")
+            self.assertEqual(len(re.findall(r"^  (?:    -)?-\w", short, re.M)), 12, short)
+            self.assertIn(short[short.index("Examples:") :], full)
+        self.assertIn("\n  doctor ", self.output(PROGRAMS["rqlited"], "help"))
+
+    def test_the_flags_of_the_examples_exist(self):
+        for program in ("rqlited", "rqlite"):
+            examples = self.output(PROGRAMS[program], "help").partition("Examples:")[2]
+            for name, command, flags in re.findall(r"^  (rqlited?)( init|)(.*)", examples, re.M):
+                usage = self.output(PROGRAMS[name], *command.split(), "-h").partition("Examples:")[0]
+                listed = re.findall(r"-[\w-]+", usage)
+                self.assertLessEqual(set(re.findall(r" (-[\w-]+)", flags)), set(listed))
+
+    def test_rqlited_takes_the_shells_flag_for_a_database(self):
+        command = [PROGRAMS["rqlited"], "history", "list", "-config", "x", "-D", "Shop"]
+        self.assertIn('invalid database name "Shop"', subprocess.run(command, capture_output=True, text=True).stderr)
+
+
 class Completions(unittest.TestCase):
     def flags(self, program, command=""):
         script = ". %s/packaging/completions/rqlite.bash; _rqlite_flags %s %s" % (TOP, PROGRAMS[program], command)

@@ -1,1 +1,1 @@
-component(connect COLD DEPS base web)
+component(connect COLD DEPS base config web LIBS dep_re2)

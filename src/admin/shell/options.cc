@@ -8,11 +8,23 @@
 #include "base/database_name.h"
 #include "base/go_text.h"
 #include "base/strings.h"
+#include "connect/profile.h"
 
 namespace rq::shell {
 namespace {
 
 using Setter = std::function<std::string(const std::string&)>;  // what is wrong, or empty
+
+constexpr std::string_view kExamples = R"(
+Examples:
+  rqlite                                          Connect to 127.0.0.1:4001
+  rqlite --profile cluster/admin.toml -D shop     Open the database shop in a cluster from rqlited init
+  rqlite rqlite://app:SECRET@db1,db2,db3/shop     Connect as an application does
+  rqlite -m csv -e 'SELECT * FROM orders'         Run one statement
+  rqlite --dry-run -f migration.sql               Try a script, and roll it back
+  rqlite -e '.slow 2h'                            Explain what was slow
+  rqlite -e .help                                 List the commands by task
+)";
 
 struct Flag {
   char letter;  // 0: only the long form
@@ -125,7 +137,8 @@ std::vector<Flag> flags_of(Options& o) {
        "Encoding of files and standard input, such as windows-1252 or gbk. Not needed for UTF-8 and UTF-16.", true,
        text(o.encoding)},
       {0, "timer", "false", "Show the execution time of each statement.", false, boolean(o.timer)},
-      {0, "profile", "", "TOML file with connection settings, such as the admin.toml of rqlited init.", true,
+      {0, "profile", "",
+       "TOML file with connection settings, such as the admin.toml of rqlited init, or a driver's URL.", true,
        [&o](const std::string& path) {
          o.profile = path;
          return std::string();
@@ -153,7 +166,7 @@ Result<> settle_database(Options& options) {
   for (const std::string& word : options.ignored)
     if (word.find("://") != std::string::npos && word.find("/d/") != std::string::npos)
       return fail(Errc::BadRequest,
-                  "a URL is not accepted as an argument; use -H, -p and -D, or set RQLITE_HOST to it");
+                  "an argument must be a URL like rqlite://HOST:PORT/NAME; for this URL, set RQLITE_HOST to it");
   std::string prefix = options.prefix;
   const std::optional<std::string> name = take_database(prefix);
   if (!name || !is_database_name(*name)) return {};
@@ -202,7 +215,7 @@ Result<Options> parse_options(const std::vector<std::string>& arguments) {
   Options options;
   const std::vector<Flag> flags = flags_of(options);
   for (std::size_t i = 0; i < arguments.size(); ++i) {
-    const std::string& word = arguments[i];
+    std::string word = arguments[i];
     if (word == "--") {
       options.ignored.insert(options.ignored.end(), arguments.begin() + static_cast<std::ptrdiff_t>(i) + 1,
                              arguments.end());
@@ -215,6 +228,7 @@ Result<Options> parse_options(const std::vector<std::string>& arguments) {
     // This would be -d with the certificate "ry-run".
     if (word == "-dry-run" || word == "-dry_run" || word == "-dryrun")
       return fail(Errc::BadRequest, "undefined option " + word + "; use --dry-run");
+    if (find_long(flags, word.substr(1, word.find('=') - 1)) != nullptr) word.insert(0, "-");  // as rqlited spells it
     const bool is_long = word.starts_with("--");
     const std::size_t equals = word.find('=');
     std::optional<std::string> value;
@@ -232,8 +246,14 @@ Result<Options> parse_options(const std::vector<std::string>& arguments) {
       if (i + 1 >= arguments.size()) return fail(Errc::BadRequest, "option " + word + " needs a value");
       value = arguments[++i];
     }
+    if (flag->name == "host" && connect::is_driver_url(*value)) flag = find_long(flags, "profile");
     if (std::string wrong = flag->set(*value); !wrong.empty()) return fail(Errc::BadRequest, std::move(wrong));
     if (flag->name == "host" || flag->name == "port" || flag->name == "scheme") options.host_given = true;
+  }
+  if (const auto url = std::ranges::find_if(options.ignored, connect::is_driver_url);
+      url != options.ignored.end() && !options.profile) {
+    options.profile = *url;
+    options.ignored.erase(url);
   }
   // As with a dash that was lost or replaced in a paste. Ignoring it would commit the changes.
   for (const std::string& word : options.ignored)
@@ -256,7 +276,24 @@ std::string usage_text(bool bold) {
     if (bold) out += "\x1b[0m";
     out.append("\n      ").append(flag.help) += '\n';
   }
-  return out;
+  return out.append(kExamples) + "\n\"rqlite help\" shows only the most common options.\n";
+}
+
+std::string short_usage_text() {
+  Options defaults;
+  const std::vector<Flag> flags = flags_of(defaults);
+  std::string out =
+      "Usage: rqlite [options] [URL]            Run SQL and commands; .help lists the commands\n"
+      "       rqlite token create --user NAME   Print a token for a libSQL client\n\n"
+      "Common options (\"rqlite -h\" lists all):\n";
+  for (const char* const name : {"profile", "database", "host", "port", "scheme", "ca-cert", "user", "execute", "file",
+                                 "mode", "dry-run", "bail"}) {
+    const Flag& flag = *find_long(flags, name);
+    std::string line = (flag.letter != 0 ? std::string("  -") + flag.letter + ", --" : "      --") + name;
+    line.resize(18, ' ');
+    out += line.append(flag.help) + "\n";
+  }
+  return out.append(kExamples);
 }
 
 Result<> apply_host_variable(std::string_view value, Options& options) {

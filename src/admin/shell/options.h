@@ -48,6 +48,7 @@ struct Options {
 // The error is for stderr, behind "ERR! ".
 Result<Options> parse_options(const std::vector<std::string>& arguments);
 std::string usage_text(bool bold);
+std::string short_usage_text();  // for `rqlite help`
 
 // RQLITE_HOST: `[scheme:]//host[:port]` into scheme, host and port. A path is ignored unless it ends in /d/NAME; then
 // it supplies the prefix and the database, where the flags do not. The error is for stderr, as it is.

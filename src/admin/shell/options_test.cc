@@ -25,6 +25,23 @@ TEST(ShellOptions, TakeValuesInEveryForm) {
   EXPECT_EQ(parsed({"-u", "a:b:c"}).user, "a:b:c");
 }
 
+TEST(ShellOptions, TakeLongNamesWithOneDashAsRqlitedDoes) {
+  const Options options = parsed({"-profile", "admin.toml", "-database=shop", "-timer", "-ushop"});
+  EXPECT_EQ(options.profile, "admin.toml");
+  EXPECT_EQ(options.database, "shop");
+  EXPECT_TRUE(options.timer);
+  EXPECT_EQ(options.user, "shop");
+}
+
+TEST(ShellOptions, TakeTheUrlOfADriverForAProfile) {
+  const std::string url = "rqlites://u:p@h/shop";
+  for (const auto& form : std::vector<std::vector<std::string>>{{url}, {"-H", url}, {"--profile", url}}) {
+    const Options options = parsed(form);
+    EXPECT_EQ(options.profile, url);
+    EXPECT_TRUE(options.ignored.empty() && !options.host_given);
+  }
+}
+
 TEST(ShellOptions, KeepScriptsInTheirOrder) {
   using Scripts = std::vector<std::pair<bool, std::string>>;
   EXPECT_EQ(parsed({"-e", "a", "-f", "b", "--execute=c=d"}).scripts,

@@ -17,6 +17,7 @@
 #include "base/go_text.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "connect/profile.h"
 #include "shell/client.h"
 #include "shell/files.h"
 #include "shell/interrupt.h"
@@ -206,6 +207,13 @@ int run(const Options& options) {
 // Flags override the profile.
 Result<Options> read_options(const std::vector<std::string>& arguments) {
   RQ_TRY(Options given, parse_options(arguments));
+  if (const std::string url = environment("RQLITE_HOST"); !given.profile && connect::is_driver_url(url)) {
+    RQ_TRY(connect::Profile named, connect::read_profile(url));
+    const std::string database = environment("RQLITE_DATABASE");
+    if (!given.database && !database.empty() && !named["database"].empty() && named["database"] != database)
+      return fail(Errc::BadRequest, "RQLITE_DATABASE and RQLITE_HOST name different databases; unset one, or use -D");
+    given.profile = url;
+  }
   if (!given.profile) return given;
   RQ_TRY(std::vector<std::string> all, app::profile_arguments(*given.profile, given));
   all.insert(all.end(), arguments.begin(), arguments.end());
@@ -223,6 +231,7 @@ void use_utf8() {
 int main(int argc, char** argv) {
   use_utf8();
   if (argc > 1 && std::string_view(argv[1]) == "token") return app::run_token({argv + 2, argv + argc});
+  if (argc == 2 && std::string_view(argv[1]) == "help") return std::fputs(short_usage_text().c_str(), stdout), 0;
   auto options = read_options({argv + 1, argv + argc});
   if (!options) {
     std::fputs(("ERR! " + options.error().text() + "\n").c_str(), stderr);

@@ -27,12 +27,15 @@ constexpr Command kCommands[] = {
 // Only a hint, because a new data directory may have any name.
 void suggest_command(const std::string& word) {
   if (word.starts_with('-') || word.find('/') != std::string::npos || ::access(word.c_str(), F_OK) == 0) return;
+  constexpr std::string_view kOfShell =
+      " activity backup cluster databases dump leader nodes ready rebuild restore rewind slow status users ";
   std::vector<std::string_view> names{"help", "version"};  // config::parse() runs these
   for (const Command& command : kCommands) names.push_back(command.name);
-  const std::string meant = config::nearest_name(word, names);
+  const bool of_shell = kOfShell.find(" " + word + " ") != std::string_view::npos;
+  const std::string meant = of_shell ? "." + word : config::nearest_name(word, names);
   if (meant.empty() || meant == word) return;
-  std::fprintf(stderr, "%s is not a command, so it names a new data directory; did you mean \"rqlited %s\"?\n",
-               config::go_quoted(word).c_str(), meant.c_str());
+  std::fprintf(stderr, "%s is not a command, so it names a new data directory; did you mean \"%s %s\"?\n",
+               config::go_quoted(word).c_str(), of_shell ? "rqlite -e" : "rqlited", meant.c_str());
 }
 
 }  // namespace

@@ -16,6 +16,7 @@
 #include "app/rqlited/version.h"
 #include "base/log.h"
 #include "config/flags.h"
+#include "connect/profile.h"
 #include "io/posix_disk.h"
 #include "ops/directory_check.h"
 #include "ops/running_node.h"
@@ -23,15 +24,16 @@
 namespace rq::app {
 namespace {
 
-// RQLITE_USER and RQLITE_PASSWORD mean what they mean to the shell.
-ops::Access access_from_environment() {
-  const auto value_of = [](const char* name) {
-    const char* value = std::getenv(name);
-    return std::string(value == nullptr ? "" : value);
+// A profile, RQLITE_USER and RQLITE_PASSWORD mean what they mean to the shell.
+Result<ops::Access> access_of(const std::string& path) {
+  RQ_TRY(connect::Profile profile, path.empty() ? connect::Profile() : connect::read_profile(path));
+  const auto value_of = [&profile](const char* key, const char* variable) {
+    const char* value = std::getenv(variable);
+    return profile[key].empty() && value != nullptr ? value : profile[key];
   };
-  std::string user = value_of("RQLITE_USER");
-  if (!user.empty() && user.find(':') == std::string::npos) user += ":" + value_of("RQLITE_PASSWORD");
-  return {.user = user, .client_cert = value_of("RQLITE_CLIENT_CERT"), .client_key = value_of("RQLITE_CLIENT_KEY")};
+  std::string user = value_of("user", "RQLITE_USER");
+  if (!user.empty() && user.find(':') == std::string::npos) user += ":" + value_of("password", "RQLITE_PASSWORD");
+  return ops::Access{user, value_of("client-cert", "RQLITE_CLIENT_CERT"), value_of("client-key", "RQLITE_CLIENT_KEY")};
 }
 
 // The settings of the node that runs on the directory, if there is one. Changes to its working directory.
@@ -63,9 +65,11 @@ config::Environment variables_of_running_node(const std::string& data_dir) {
 int doctor(int argc, char** argv) {
   const std::vector<std::unique_ptr<Part>> parts = make_parts();
   bool config_only = false;
+  std::string profile;
   const auto declare = [&](config::FlagSet& flags) {
     flags_of(parts)(flags);
     flags.boolean("config-only", config_only, "Check only the settings and the files that they name");
+    flags.text("profile", profile, "Log in with this profile of the shell, or this URL of a driver");
   };
   const config::Invocation invocation{.command = config::Invocation::Command::Doctor,
                                       .arguments = {argv + 1, argv + argc},
@@ -77,6 +81,8 @@ int doctor(int argc, char** argv) {
     std::fputs(exit->text.c_str(), stderr);
     return exit->code;
   }
+  const Result<ops::Access> access = access_of(profile);
+  if (!access) return std::fputs((access.error().text() + "\n").c_str(), stderr), 2;
   io::PosixDisk disk;
   const SystemClock clock;
   int bad = 0, warnings = 0;
@@ -90,7 +96,9 @@ int doctor(int argc, char** argv) {
   };
   log::set_level(log::Level::Error);  // the modules would log their remarks
   config::Settings settings = std::get<config::Settings>(parsed);
-  if (argc == 2 && argv[1][0] != '-' && !invocation.environment.contains("RQLITED_CONFIG"))
+  const bool only_directory = argc == 2 || (argc == 4 && std::string_view(argv[1]).ends_with("-profile")) ||
+                              (argc == 3 && std::string_view(argv[1]).ends_with("-profile=" + profile));
+  if (only_directory && argv[argc - 1][0] != '-' && !invocation.environment.contains("RQLITED_CONFIG"))
     settings = settings_of_running_node(invocation, settings.options.data_dir).value_or(settings);
   const config::Options& options = settings.options;
   for (const std::string& line : settings.origins) tell({ops::Finding::Level::Ok, "configuration", line});
@@ -104,7 +112,7 @@ int doctor(int argc, char** argv) {
     if (const auto discovery = Discovery::create(options, disk, clock); !discovery)
       tell({ops::Finding::Level::Bad, "discovery", discovery.error().text(), "correct -disco-config"});
   } else {
-    running = ops::examine(options, access_from_environment(), disk, clock, tell);
+    running = ops::examine(options, *access, disk, clock, tell);
     for (const ops::Finding& finding : ops::check_directory(disk, options.data_dir, running)) tell(finding);
     if (const std::optional<ops::Finding> finding = look_at_discovery(options, disk, clock)) tell(*finding);
   }

@@ -10,7 +10,7 @@
 namespace rq::config {
 namespace {
 
-constexpr const char* kServerUsage = R"(
+constexpr const char* kCommandUsage = R"(
 rqlite++ is a distributed relational database: SQLite, replicated with Raft, with an HTTP API.
 
 Usage: rqlited [flags] <data directory>
@@ -23,10 +23,22 @@ Commands ("rqlited COMMAND -h" describes each):
   import   Convert an rqlite data directory into a new one
   history  List, search, verify and restore the archive of -history (point-in-time recovery)
   recover  Inspect a stopped node; recover from quorum loss, replica divergence or a stuck log entry
+)";
 
+constexpr const char* kFlagSyntax = R"(
 Each flag can also be set by an environment variable (-http-addr is RQLITED_HTTP_ADDR) or in the configuration file
 (http-addr = "localhost:4001"). Flags override the environment, which overrides the file.
 Durations need a unit: 500ms, 30s, 1h30m, 1d. Lists are comma-separated. To turn a boolean flag off, write -NAME=false.
+)";
+
+constexpr const char* kExamples = R"(
+Examples:
+  rqlited data                                     Start one node, with its files in ./data
+  rqlited -http-addr localhost:4003 -raft-addr localhost:4004 -join localhost:4002 data2
+                                                   Add a second node to it
+  rqlited init -hosts db1,db2,db3 -o cluster       Write the files of a secure cluster, and print how to install it
+  rqlited doctor -config /etc/rqlite/rqlited.toml  Check an installed node
+  rqlite --profile cluster/admin.toml              Open the shell, for SQL, status, backups and recovery
 )";
 
 constexpr const char* kDoctorUsage = R"(Usage: rqlited doctor [flags] <data directory>
@@ -40,6 +52,7 @@ Run it as the node's user, with the same flags, RQLITED_* environment variables 
 It accepts every flag that "rqlited -h" lists. Given only the directory of a running node, it uses that node's settings.
 
 To check a running node, doctor uses the node's own certificates and a user of its -auth file. If those do not suffice:
+  -profile FILE                           The login of a profile of the shell, such as admin.toml, or of a driver's URL
   RQLITE_USER, RQLITE_PASSWORD            A user with the status and ready permissions
   RQLITE_CLIENT_CERT, RQLITE_CLIENT_KEY   The files of a client certificate, for -http-verify-client
 
@@ -223,6 +236,15 @@ std::string log_time() {
   return {text, std::strftime(text, sizeof text, "%Y/%m/%d %H:%M:%S", &parts)};
 }
 
+std::string short_usage(const FlagSet& flags) {
+  std::string out = std::string(kCommandUsage) + "\nCommon flags (\"rqlited -h\" lists all):\n";
+  for (const std::string name : {"config", "node-id", "http-addr", "http-adv-addr", "raft-addr", "raft-adv-addr",
+                                 "join", "bootstrap-expect", "auth", "http-cert", "http-key", "history"})
+    if (const auto flag = flags.all().find(name); flag != flags.all().end())
+      out += "  -" + name + std::string(18 - name.size(), ' ') + flag->second.help + "\n";
+  return out + kExamples;
+}
+
 Exit fatal(const std::string& text) { return {1, "fatal: " + text + "\n"}; }
 
 // Takes the data directory from the last argument, unless that argument is more likely a mistake: a stray word must
@@ -346,7 +368,7 @@ std::variant<Settings, Exit> parse(const Invocation& invocation) {
   Settings settings;
   Options& options = settings.options;
   SourceFlags sources;
-  FlagSet flags(is_doctor ? "rqlited doctor" : "rqlited", kServerUsage);
+  FlagSet flags(is_doctor ? "rqlited doctor" : "rqlited", std::string(kCommandUsage) + kFlagSyntax);
   declare_general(flags, options, sources);
   declare_clustering(flags, options);
   declare_security(flags, options);
@@ -358,8 +380,12 @@ std::variant<Settings, Exit> parse(const Invocation& invocation) {
   std::vector<std::string> arguments = invocation.arguments;
   if (arguments.size() == 1 && (arguments[0] == "help" || arguments[0] == "version") && is_new_word(arguments[0]))
     arguments[0].insert(0, "-");
-  if (auto exit = flags.parse(arguments))
-    return is_doctor && exit->code == 0 ? Exit{0, kDoctorUsage} : *exit;
+  if (auto exit = flags.parse(arguments)) {
+    if (exit->code != 0) return *exit;
+    if (is_doctor) return Exit{0, kDoctorUsage};
+    if (arguments != invocation.arguments) return Exit{0, short_usage(flags)};
+    return Exit{0, exit->text + kExamples + "\n\"rqlited help\" shows only the commands and the most common flags.\n"};
+  }
   if (options.version) return Exit{0, invocation.version_line + "\n"};
   if (const Result<> taken = take_data_directory(flags, invocation, sources); !taken)
     return flags.wrong(taken.error().detail);

@@ -264,6 +264,7 @@ std::optional<Exit> FlagSet::parse_one(const std::vector<std::string>& arguments
     value = name.substr(equals + 1);
     name.resize(equals);
   }
+  if (name == "D" && flags_.contains("database")) name = "database";  // as the shell spells it
   const auto found = flags_.find(name);
   if (found == flags_.end()) {
     if (name == "h" || name == "help") return Exit{0, usage()};
