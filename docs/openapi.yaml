@@ -2523,6 +2523,7 @@ components:
         nodes: {type: array, items: {type: string}, description: The nodes that should store it.}
         voters: {type: array, items: {type: string}, description: The nodes that vote in it now.}
         moving: {type: boolean, description: Whether its members differ from `nodes`.}
+        restoring: {type: boolean, description: Present while the responding node's copy waits for a restore.}
         leader: {type: string, description: Empty if no leader is known.}
         bytes: {type: integer, format: int64}
         max_bytes: {type: integer, format: int64, description: 0 means no quota.}

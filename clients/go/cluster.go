@@ -195,6 +195,8 @@ func (r *response) failure(p *patience) error {
 		return newError("SQLITE_BUSY", text)
 	case mayPass:
 		return errors.New(text)
+	case r.cause == "token-expired":
+		return newError("SQLITE_AUTH", "unauthorized: the token has expired; an administrator can create a new one")
 	case r.status == http.StatusUnauthorized:
 		return newError("SQLITE_AUTH",
 			"unauthorized: check the user, the password and the user's permissions for this database")

@@ -55,6 +55,15 @@ def test_logins_denials_and_downloads_have_the_address_and_no_secret() -> None:
         assert not any(secret in node.log() for node in cluster.nodes)
 
 
+def test_a_dry_run_is_not_recorded_as_a_rewind() -> None:
+    with SecureCluster(1, history=False) as cluster:
+        node = cluster.start().any()
+        for switch in ("dry_run", "dry_run=true", "dry_run=false"):
+            node.request("POST", "/db/history/restore?at=latest&" + switch)
+        actions = ("requested a dry run of POST", "requested POST")
+        assert [len(audit_lines(cluster, action + ' "/db/history/restore"')) for action in actions] == [2, 1]
+
+
 def test_a_schema_change_in_a_large_transaction_is_recorded() -> None:
     with SecureCluster(1, history=False) as cluster:
         node = cluster.start().any()

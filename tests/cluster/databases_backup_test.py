@@ -236,6 +236,7 @@ def test_a_leader_without_the_flags_lets_another_copy_restore():
         path.write_bytes(b"not yet")
         first.start(extra=backups.restore())
         wait_for(lambda: Scoped(first, "shop").status("restore")["error"], "the first attempt", PATIENCE, 0.05)
+        assert first.json("GET", "/databases/shop")["restoring"]
         second.args = FAST
         second.start([first.raft_addr])
 

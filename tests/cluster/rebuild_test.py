@@ -46,6 +46,7 @@ def test_a_reinstalled_cluster_waits_and_one_command_restores_everything():
         assert timeline in lose_all(cluster)["cause"]
         shown = cluster.shell("-e", ".cluster", status=None)
         assert "`.rebuild latest`" in shown and "`.rebuild --empty`" in shown, shown
+        assert "main|restoring|" in cluster.shell("-e", ".databases")
         for one in cluster.nodes:
             wait_finding(one, "awaits_rebuild")
             assert not one.ready()
@@ -64,7 +65,7 @@ def test_a_reinstalled_cluster_waits_and_one_command_restores_everything():
         assert "shop" in follow(cluster, "operate/recovery.md", "Rebuild a lost cluster")
         assert admitted(analyst, *(one.login("app") for one in cluster.start().nodes)) == [True, False, False, False]
         assert (values(cluster), values(cluster, "shop")) == (["order"], ["item"])
-        assert node.rows("PRAGMA foreign_keys") == [[1]]
+        assert node.rows("PRAGMA foreign_keys") == [[1]] and "restoring" not in cluster.shell("-e", ".databases")
         follow(cluster, "operate/recovery.md", "Rebuild a lost cluster", 1)
         assert "not waiting" in follow(cluster, "operate/recovery.md", "Start anew", status=1)
         cluster.followers()[0].wipe()

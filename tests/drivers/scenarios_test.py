@@ -34,7 +34,7 @@ HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "cluster"))
 from harness import SHORT_TIMEOUTS, Cluster, run_tests, wait_for  # noqa: E402
 from read_leases_test import lease_reads  # noqa: E402
-from secure_nodes import Authority  # noqa: E402
+from secure_nodes import Authority, basic  # noqa: E402
 
 LOSSES = ("lose_request", "lose_response", "bad_gateway")
 INSERT = "INSERT INTO t(v) VALUES(?)"
@@ -128,6 +128,23 @@ def test_tls_users_and_named_databases():
             wait_for(waits_until_its_timeout, "probes with TLS", 90)
         assert "the option ca" in failure_of(url)["message"]
         assert failure_of(trusting.replace("p%40", "x"))["error"] == "SQLITE_AUTH"
+
+
+def test_an_expired_token_is_not_called_a_wrong_password():
+    with Cluster(1) as cluster:
+        node, users = cluster.nodes[0], Path(cluster.base, "users")
+        admin = {"username": "a", "password": "p", "perms": ["all"]}
+        users.write_text(json.dumps([{"username": "*", "perms": ["ready"]}, admin]))
+        node.start(extra=["-auth", str(users)]).wait_ready()
+        created = node.request("POST", "/access/users/a/tokens", {"expires": "1s"}, headers=basic("a", "p"))
+        secret = json.loads(created[1])["secret"]
+
+        def message(password):
+            with Driver(f"rqlite://a:{password}@{node.http_addr}") as driver:
+                return (driver.failure or driver.ask({"sql": "SELECT 1", "parameters": []})).get("message", "")
+
+        wait_for(lambda: "the token has expired" in message(secret), "the expiry")
+        assert "check the user" in message("wrong")
 
 
 def test_an_autocommit_statement_runs_once_whatever_is_lost():

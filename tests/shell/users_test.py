@@ -11,7 +11,7 @@ from pathlib import Path
 
 from real_server import each, harness
 from rewind_test import Terminal
-from secure_cluster import SecureCluster
+from secure_cluster import SHELL, SecureCluster
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "clients/python"))
 import rqlitepp
@@ -26,6 +26,25 @@ def fields(output):
 def orders(token):
     with contextlib.closing(rqlitepp.connect(token["url"])) as connection:
         return connection.execute("SELECT item FROM orders").fetchall()
+
+
+def test_the_shell_takes_the_url_that_it_prints_and_says_when_its_token_has_expired():
+    with SecureCluster(1) as cluster:
+        run, query = cluster.start().run, ["-e", "SELECT item FROM orders"]
+        url = fields(cluster.shell(*SHOP, "-e", ".user add ann+1@example.com query@shop"))["url"]
+        assert "teapot" in run(SHELL, url, *query)
+        assert "teapot" in run("env", "RQLITE_HOST=" + url, SHELL, *query)
+        assert "teapot" in run(SHELL, "-profile", "cluster/admin.toml", "-database", "shop", *query)
+        assert "401" in run(SHELL, url, "-D", "main", *query, status=2)
+        assert "different" in run("env", "RQLITE_HOST=" + url, "RQLITE_DATABASE=main", SHELL, *query, status=2)
+
+        token = fields(cluster.shell("-e", ".token create ann+1@example.com --expires 1s"))
+        harness.wait_for(lambda: "has expired" in run(SHELL, token["url"], *query, status=None), "the expiry")
+        for command in (".users", ".history", ".cluster"):
+            assert "password" not in run(SHELL, token["url"], "-e", command, status=2), command
+        assert "expired" not in run(SHELL, token["url"].replace("rqt_", "rqt_0"), *query, status=2)
+        login = {"username": "ann+1@example.com", "password": token["secret"]}
+        assert "has expired" in cluster.nodes[0].request("POST", "/console/api/login", login)[1]
 
 
 def test_the_life_of_a_user():

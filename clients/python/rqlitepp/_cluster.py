@@ -180,7 +180,7 @@ class Cluster:
             raise WrongEdition(text, "SQLITE_CANTOPEN")
         if may_pass and cause != "locked":
             return text
-        raise _refusal(status, text)
+        raise _refusal(status, cause, text)
 
     def observe(self, term: int) -> None:
         if self._node:
@@ -247,7 +247,9 @@ def _certificate_advice(error: ssl.SSLCertVerificationError) -> str:
     return "the option ca names a certificate authority"
 
 
-def _refusal(status: int, text: str) -> Error:
+def _refusal(status: int, cause: str | None, text: str) -> Error:
+    if cause == "token-expired":
+        return error_named("SQLITE_AUTH", "unauthorized: the token has expired; an administrator can create a new one")
     if status == 401:
         return error_named(
             "SQLITE_AUTH", "unauthorized: check the user, the password and the user's permissions for this database"

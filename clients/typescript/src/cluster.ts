@@ -90,7 +90,9 @@ function failureOf(request: Request, { status, cause, effect }: Response, deadli
   if (status === 412 && request.target.includes("&edition=")) return new WrongEdition(text, UNAVAILABLE);
   if (status !== 401) return new RqliteError(text, STATUS_CODES[status] ?? "SQLITE_ERROR");
   return new RqliteError(
-    "unauthorized: check the user, the password and the user's permissions for this database",
+    cause === "token-expired"
+      ? "unauthorized: the token has expired; an administrator can create a new one"
+      : "unauthorized: check the user, the password and the user's permissions for this database",
     "SQLITE_AUTH",
   );
 }

@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "auth/expiry.h"
 #include "auth/sessions.h"
 #include "base/go_text.h"
 #include "base/json_reader.h"
@@ -187,6 +188,8 @@ void SignIn::log_in(http::Call& call) {
         if (!user) return respond_error(api_, *exchange, 503, user.error().text());
         const http::Credentials given{login.username, login.password, exchange->request.address()};
         if (!*user) api_.audit_refusal(given, "/console/api/login");
+        if (!*user && auth::is_expired_token(*api_.authority(), login.username, login.password, clock_.wall()))
+          return respond_error(api_, *exchange, 401, "this token has expired; an administrator can create a new one");
         if (!*user) return respond_error(api_, *exchange, 401, "wrong user name or password");
         api_.audit(log::Audited::Login, "logged in to the console", given);
         {

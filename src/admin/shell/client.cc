@@ -71,6 +71,8 @@ Result<web::Response> Client::exchange(const web::Endpoint& to, const web::Reque
       return std::exchange(first, false) && cancel_write(to, may_change ? "write" : "request");
     };
   Result<web::Response> response = http_.exchange(to, request, own, sink);
+  if (response && response->header("X-Rqlite-Cause") == "token-expired" && !std::exchange(token_expired_, true))
+    note_on_stderr("the token has expired; an administrator can issue a new one with .token create NAME");
   if (response) return response;
   Error& error = response.error();
   if (!may_change || error.code == Errc::Unreachable) error.effect = WriteEffect::None;

@@ -39,6 +39,7 @@ class Client {
   Result<web::Response> send_write(web::Request request, Patience patience);
   // By its /status. rqlite v10 must get exactly the requests of its own shell.
   void recognize_server(const Json& status) { is_v10_ = status["build"]["compiler_command"].text() != "g++"; }
+  bool token_expired() const { return token_expired_; }  // a response has said so
   bool is_v10() const { return is_v10_; }
 
   // As send(), for a route that is not under /d/NAME/.
@@ -93,6 +94,7 @@ class Client {
   std::string database_;
   std::string cancel_parameter_;  // during send_write()
   bool is_v10_ = false;
+  bool token_expired_ = false;
   bool gave_up_ = false;  // a second Ctrl-C has ended cancel_write(), so not even a cleanup may delay the user
 };
 

@@ -179,7 +179,8 @@ std::string on_off(bool value) { return value ? "on\n" : "off\n"; }
 
 // `.help COMMAND` explains those that occur in the command's arguments or choices.
 constexpr auto kTerms = std::to_array<std::pair<std::string_view, std::string_view>>({
-    {"POINT", "A POINT is latest, a time with a zone (2026-03-01T14:05:00Z), -15m, a log index, or before:INDEX."},
+    {"POINT", "A POINT is latest, a time with a zone (2026-03-01T14:05:00Z, 15:05+01:00, yesterday 2pm UTC),\n"
+              "a time ago (-15m, 2 hours ago), a log index, or before:INDEX."},
     {"PERIOD", "A PERIOD is a length (2h), a time (14:30), a day (yesterday), or a range (yesterday 2pm to 3pm)."},
     {"PERMISSION", "A PERMISSION is, for example, all, query (in main), execute@DATABASE or read@DATABASE:TABLE."},
     {"--encoding", "The file can be UTF-8 or UTF-16, and gzip-compressed. For other encodings, pass --encoding NAME."},

@@ -197,6 +197,7 @@ void Session::run_databases(const std::string& argument) {
       const bool stops_writes = code == "blocked" || code == "no_quorum" || code == "restore_failing";
       if (state == "ready" && stops_writes && finding["database"].text() == entry["name"].text()) state = code;
     }
+    if (state == "ready" && entry["restoring"].truth()) state = "restoring";
     if (state == "ready" && entry["moving"].truth()) state = "moving";
     rows.values.push_back({entry["name"], Json::string(state), entry["leader"], joined_ids(entry["nodes"]),
                            entry["bytes"], entry["max_bytes"]});

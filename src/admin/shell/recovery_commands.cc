@@ -54,7 +54,7 @@ std::jthread Session::show_history_progress(const char* field, const char* label
 
 void Session::report_history_error(const web::Response& response, std::string_view permissions) {
   if (response.status == 401)
-    return error(settings_.has_user
+    return error(settings_.has_user && !client_.token_expired()
                      ? "unauthorized: the user name or password is wrong, or the user lacks " + std::string(permissions)
                      : unauthorized(),
                  2);

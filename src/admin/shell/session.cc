@@ -189,6 +189,7 @@ bool Session::is_command(std::string_view line) const {
 
 std::string Session::unauthorized() const {
   if (settings_.style == Style::Piped) return "unauthorized";
+  if (client_.token_expired()) return "unauthorized: the token has expired";
   return settings_.has_user
              ? "unauthorized: the user name or password is wrong, or the user lacks the permission for this command"
              : "unauthorized: this command requires a user; start the shell with -u USER";

@@ -57,8 +57,9 @@ std::optional<Json> Session::request_access(web::Request request, int* status) {
     *status = response->status;  // the caller may try another method
     return std::nullopt;
   } else if (response->status == 401) {
-    error(settings_.has_user ? "unauthorized: the password is wrong, or the user lacks the permission all"
-                             : unauthorized(),
+    error(settings_.has_user && !client_.token_expired()
+              ? "unauthorized: the password is wrong, or the user lacks the permission all"
+              : unauthorized(),
           2);
   } else if (response->status == 404 && (!changes || trimmed(response->body).empty())) {
     error("this node cannot manage users; connect to an upgraded node, or check --prefix", 2);

@@ -5,6 +5,7 @@
 #include <atomic>
 #include <span>
 
+#include "auth/expiry.h"
 #include "auth/revocation.h"
 #include "auth/sessions.h"
 #include "base/assert.h"
@@ -474,8 +475,10 @@ bool Api::enter(const Call& call, const Route& route, bool may) {
   return true;
 }
 
+// A route that does not honor dry_run has refused such a request.
 void Api::audit(const Call& call) const {
-  audit(log::Audited::Change, "requested " + call.exchange->request.method + " " + json_string(call.target.path),
+  const std::string action = asks_for_dry_run(call.target.raw_query) ? "requested a dry run of " : "requested ";
+  audit(log::Audited::Change, action + call.exchange->request.method + " " + json_string(call.target.path),
         call.credentials);
 }
 
@@ -495,14 +498,16 @@ void Api::audit_refusal(const Credentials& user, std::string_view path) const {
   audit(log::Audited::Rejection, "rejected the credentials at " + json_string(path), user);
 }
 
-// Returns a header if the route needs `query` and the user has table grants instead. The audited path is that of the
-// route, because the request's own may contain a secret.
+// Returns a header if the token has expired, or if the route needs `query` and the user has table grants instead. The
+// audited path is that of the route, because the request's own may contain a secret.
 std::string Api::note_refusal(const Exchange& exchange) const {
   if (options_.authority == nullptr || exchange.stats == nullptr) return {};
   const std::string& path = exchange.stats->endpoint;
   const Credentials user = claimed_credentials(exchange.request);
   const Entry* const entry = find(path);
   if (entry == nullptr || !entry->route.traits.logs_in) audit_refusal(user, path);
+  if (auth::is_expired_token(*options_.authority, user.username, user.password, clock_.wall()))
+    return "X-Rqlite-Cause: token-expired\r\n";
   if (entry == nullptr || std::ranges::count(entry->route.permissions, "query") == 0) return {};
   const auth::Caller caller = caller_of(*options_.authority, user);
   return caller.may(auth::kRead) && !caller.may("query") ? "X-Rqlite-Cause: table-grants\r\n" : "";

@@ -6,6 +6,7 @@
 #include "base/json_writer.h"
 #include "base/letters.h"
 #include "base/strings.h"
+#include "hosting/database.h"
 #include "hosting/databases.h"
 #include "http/dry_run.h"
 #include "services/request_body.h"
@@ -16,6 +17,7 @@ namespace rq::services {
 namespace {
 
 using Kind = catalog::Request::Kind;
+using Names = std::set<std::string>;
 using Who = std::optional<auth::Caller>;  // none: there are no users
 
 constexpr std::string_view kList = "/databases", kRecover = "/recover";
@@ -69,7 +71,7 @@ std::string text_of(const JsonTree& tree) {
   return out;
 }
 
-std::string describe(const catalog::Entry& entry, const hosting::Databases::Snapshot& state) {
+std::string describe(const catalog::Entry& entry, const hosting::Databases::Snapshot& state, const Names& restoring) {
   const catalog::Group* const known = state.status && state.current ? state.status->group(entry.id) : nullptr;
   const catalog::Group group = known != nullptr ? *known : catalog::Group();
   JsonTree tree;
@@ -79,6 +81,7 @@ std::string describe(const catalog::Entry& entry, const hosting::Databases::Snap
   tree["nodes"].set_raw(json_names(entry.voters, entry.learners));
   tree["voters"].set_raw(json_strings(group.voters));
   tree["moving"] = known != nullptr && (group.voters != entry.voters || group.learners != entry.learners);
+  if (restoring.contains(entry.name)) tree["restoring"] = true;
   tree["leader"] = group.leader;
   tree["bytes"] = group.bytes;
   tree["max_bytes"] = entry.max_bytes;
@@ -146,7 +149,7 @@ class DatabaseRoutes final : public Part {
     if (name == kMainDatabase) return respond(call, 200, describe_main());
     const std::shared_ptr<const hosting::Databases::Snapshot> state = around_->databases.snapshot();
     if (const catalog::Entry* const entry = state->catalog->find(name))
-      return respond(call, 200, describe(*entry, *state));
+      return respond(call, 200, describe(*entry, *state, restoring()));
     refuse(call, refreshed ? Error{Errc::NotFound, "no such database: " + name} : refreshed.error());
   }
 
@@ -159,13 +162,24 @@ class DatabaseRoutes final : public Part {
     if (around_->node.store_if_open() == nullptr) return refuse(call, {Errc::NotOpen, {}});
     if (!refreshed && refreshed.error().code == Errc::Corrupt) return refuse(call, refreshed.error());
     std::string body = R"({"databases":[)";
+    const Names held = restoring();
     auto name = names.upper_bound(query.after);
     for (std::size_t count = 0; name != names.end() && count < query.limit; ++name, ++count)
       body.append(count == 0 ? "" : ",")
-          .append(*name == kMainDatabase ? describe_main() : describe(*state->catalog->find(*name), *state));
+          .append(*name == kMainDatabase ? describe_main() : describe(*state->catalog->find(*name), *state, held));
     body += ']';
     if (name != names.end()) append_json_string(body += R"(,"next":)", *std::prev(name));
     respond(call, 200, body + "}");
+  }
+
+  // The databases whose copy on this node serves no SQL until it has been restored.
+  [[nodiscard]] Names restoring() const {
+    Names names;
+    if (const store::Store* const store = around_->node.store_if_open(); store != nullptr && store->held())
+      names.emplace(kMainDatabase);
+    for (const std::shared_ptr<hosting::Database>& database : around_->databases.open_here())
+      if (database->store()->held()) names.insert(database->info().name);
+    return names;
   }
 
   [[nodiscard]] std::string describe_main() const {
@@ -179,8 +193,8 @@ class DatabaseRoutes final : public Part {
     }
     if (const std::optional<cluster::View::Leader> leader = view.leader()) group.leader = leader->member.node_id;
     if (const store::Store* const store = around_->node.store_if_open()) group.bytes = store->database_bytes();
-    return describe(
-        entry, {.status = std::make_shared<const catalog::Status>(catalog::Status{.groups = {{entry.id, group}}})});
+    const auto status = std::make_shared<const catalog::Status>(catalog::Status{.groups = {{entry.id, group}}});
+    return describe(entry, {.status = status}, restoring());
   }
 
   void change(const http::Call& call, catalog::Request request) {
@@ -206,7 +220,7 @@ class DatabaseRoutes final : public Part {
           const std::shared_ptr<const hosting::Databases::Snapshot> state = around_->databases.snapshot();
           const catalog::Entry* const entry = request.kind == Kind::Drop ? nullptr : state->catalog->find(request.name);
           respond(call, request.kind == Kind::Create && outcome->changed ? 201 : 200,
-                  entry != nullptr ? describe(*entry, *state) : "{}");
+                  entry != nullptr ? describe(*entry, *state, restoring()) : "{}");
         });
   }
 

@@ -266,8 +266,9 @@ final class Cluster {
             return text;
         }
         throw switch (status) {
-            case 401 -> Failure.named("SQLITE_AUTH",
-                    "unauthorized: check the user, the password and the user's permissions for this database");
+            case 401 -> Failure.named("SQLITE_AUTH", cause.equals("token-expired")
+                    ? "unauthorized: the token has expired; an administrator can create a new one"
+                    : "unauthorized: check the user, the password and the user's permissions for this database");
             case 404 -> Failure.named(Failure.UNAVAILABLE, text);
             case 412 -> Failure.wrongEdition(text);
             case 413 -> Failure.named("SQLITE_TOOBIG", text);
