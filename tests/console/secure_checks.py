@@ -5,7 +5,8 @@ import re
 import signal
 import tomllib
 
-from database_checks import fill, run
+from database_checks import fill, run, select
+from disaster_harness import await_backup, enable_backups, write
 from harness import wait_for
 from secure_cluster import SecureCluster
 from session_checks import log_in
@@ -60,6 +61,50 @@ def test_the_overview_is_reassuring_only_while_it_knows(console):
         browser.wait(".verdict.unknown", "The state of your data is unknown")
         assert not browser.text("main .good")
         node.kill()
+
+
+def test_the_console_opens_on_the_data_and_a_phone_shows_the_actions(console):
+    browser = console.browser
+    with secure_cluster(browser, 1) as cluster:
+        node = cluster.nodes[0]
+        cluster.shell("-q", stdin=SHOP)
+        wait_for(lambda: node.json("GET", "/databases/shop")["bytes"] > 4096, "the report of the size")
+        enter(browser, node, "")
+        browser.wait("#database", "shop")
+        select(browser, "main")
+        browser.wait(".verdict")
+        groups = "return [...document.querySelectorAll('[role=group] > a:first-child')].map((one) => one.innerText)"
+        assert browser.run(groups) == ["Query", "Backup", "Activity", "Connect"]
+        assert browser.text("#database") == "main" and not browser.barriers(), browser.barriers()
+
+        browser.look(390, 800, "light")
+        assert browser.text("#nav").split() == ["Overview", "Cluster", "Query", "Data", "More"]
+        for page, name in (("Users", "admin"), ("Databases", "shop")):
+            browser.click("More", "#nav")
+            browser.click(page, "#nav")
+            browser.wait(f".page-{page.lower()} tbody", name)
+            edges = "return [...document.querySelectorAll('td button')].map((one) => one.getBoundingClientRect().right)"
+            assert max(browser.run(edges)) <= 390 and not browser.barriers(), (page, browser.barriers())
+
+
+def test_findings_show_commands_as_code(console):
+    browser = console.browser
+    with SecureCluster(1, history=False) as cluster:
+        enter(browser, cluster.start().nodes[0], "#/overview")
+        assert "`" not in browser.wait(".findings", "rqlited init") and "rqlited init" in browser.text(".findings code")
+        browser.open("about:blank", "")
+
+
+def test_a_follower_shows_the_last_backup_of_the_leader(console):
+    browser = console.browser
+    with SecureCluster(2, history=False) as cluster:
+        enable_backups(cluster)
+        leader, (follower,) = cluster.start().leader(), cluster.followers()
+        await_backup(leader, write(leader, "a"))
+        enter(browser, follower, "#/backup")
+        shown = re.compile(r"Last success\s+\d{4}-\d\d-\d\d \d\d:\d\d:\d\d")
+        wait_for(lambda: shown.search(browser.text("[aria-label='Automatic backups']")), "the time of the backup")
+        browser.open("about:blank", "")
 
 
 def test_the_settings_of_a_packaged_node_are_listed(console):

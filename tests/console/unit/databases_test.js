@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import { consoleOf, destination, matches, rootOf } from "../../../src/admin/console/web/lib/databases.js";
+import { consoleOf, destination, matches, rootOf, withData } from "../../../src/admin/console/web/lib/databases.js";
 
 const me = (more) => ({ database: "main", prefixed: false, default_database: "", databases: ["main"], ...more });
 
@@ -38,4 +38,12 @@ test("patterns match as permissions do", () => {
     names.filter((name) => matches(["shop", "tenant-*"], name)),
     ["shop", "tenant-a"],
   );
+});
+
+test("an empty main gives way to the largest database that the user may open", () => {
+  const sized = (sizes) => Object.entries(sizes).map(([name, bytes]) => ({ name, bytes }));
+  const usable = ["blog", "main", "shop"];
+  assert.equal(withData(sized({ blog: 8192, main: 4096, other: 1e9, shop: 1e6 }), usable), "shop");
+  assert.equal(withData(sized({ main: 8192, shop: 1e6 }), usable), null);
+  assert.equal(withData(sized({ main: 4096, shop: 4096 }), usable), null);
 });

@@ -18,6 +18,7 @@
 // permission doesn't see it in the navigation, and is told so when they open its address. Classes for tables, fields,
 // buttons, panels: app.css, "Parts for pages".
 import {
+  api,
   can,
   checkSession,
   clusterRoot,
@@ -30,7 +31,7 @@ import {
   session,
   sessionEvents,
 } from "./lib/api.js";
-import { consoleOf, destination } from "./lib/databases.js";
+import { consoleOf, destination, withData } from "./lib/databases.js";
 import { notify } from "./lib/dialog.js";
 import { el } from "./lib/el.js";
 import { icon } from "./lib/icon.js";
@@ -87,10 +88,16 @@ function openDatabase(name) {
 }
 
 /** True: this user works in another console, which is being loaded. */
-function relocates() {
+async function relocates() {
   const root = clusterRoot();
-  const name = destination(session);
-  if (root === null || name === null) return false;
+  if (root === null) return false;
+  let name = destination(session);
+  // Only the bare address leaves the choice open. The console's own links to `main` have a #.
+  if (name === null && !location.hash && !session.prefixed && otherDatabases().length > 0 && can("status")) {
+    const list = await api.get(`${root}databases`, { once: true, timeout: 2000 }).catch(() => null);
+    name = withData(list?.databases ?? [], session.databases);
+  }
+  if (name === null) return false;
   location.replace(consoleOf(root, name, session) + location.hash);
   return true;
 }
@@ -264,8 +271,11 @@ const load = (page) => import(`./pages/${page.id}.js`);
 
 function drawNavigation() {
   const pages = kPages.filter((page) => mayOpen(page));
-  for (const { link } of pages) link.hidden = false;
-  nav.replaceChildren(...pages.map((page) => page.link), ...(pages.length > 5 ? [more] : []));
+  for (const page of kPages) {
+    page.link.hidden = !pages.includes(page);
+    page.link.classList.toggle("folded", pages.indexOf(page) >= 4);
+  }
+  more.hidden = pages.length <= 5;
   nav.classList.toggle("many", pages.length > 5);
   try {
     localStorage.setItem("rqlite.pages", pages.map((page) => page.id).join(" ")); // for frame.js
@@ -396,7 +406,7 @@ async function start() {
     );
     return;
   }
-  if (relocates()) return;
+  if (await relocates()) return;
   drawNavigation();
   await showPage();
 }
@@ -433,13 +443,14 @@ sessionEvents.addEventListener("user", () => {
   document.getElementById("notices")?.replaceChildren();
 });
 sessionEvents.addEventListener("databases", drawNavigation);
-sessionEvents.addEventListener("changed", () => {
-  if (relocates()) return;
+sessionEvents.addEventListener("changed", async () => {
+  // Read before waiting: the dialog closes meanwhile. A page with content stays, as its user has only logged in again.
+  const redraws =
+    leave.signal.aborted || !document.querySelector("dialog.login-dialog") || main.querySelector(".state");
+  if (await relocates()) return;
   reconnect();
   drawNavigation();
-  // A page with content stays: its user has only logged in again.
-  if (leave.signal.aborted || !document.querySelector("dialog.login-dialog") || main.querySelector(".state"))
-    showPage();
+  if (redraws) showPage();
 });
 sessionEvents.addEventListener("ended", () => {
   askForLogin("Log in again to continue. Your work on this page is kept.");

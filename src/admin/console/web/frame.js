@@ -9,6 +9,7 @@
   }
   const links = [.../** @type {NodeListOf<HTMLAnchorElement>} */ (document.querySelectorAll("#nav a"))];
   for (const link of links) link.hidden = known ? !known.includes(link.hash.slice(2)) : false;
+  for (const link of links.filter((one) => !one.hidden).slice(4)) link.classList.add("folded");
   const wanted = /^#\/?([a-z]+)/.exec(location.hash)?.[1];
   const current = wanted ? links.find((link) => link.hash.slice(2) === wanted) : links.find((link) => !link.hidden);
   current?.setAttribute("aria-current", "page");

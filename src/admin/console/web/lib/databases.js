@@ -29,6 +29,19 @@ export function destination(me) {
   return me.databases.includes("main") ? null : (me.databases[0] ?? null);
 }
 
+/** A database without tables has one page. */
+export const kEmptyBytes = 4096;
+
+/**
+ * The database to open instead of an empty `main`: the largest, or null if none has data.
+ * @param {{name: string, bytes: number}[]} entries  of GET /databases @param {string[]} usable
+ */
+export function withData(entries, usable) {
+  const filled = entries.filter(({ name, bytes }) => usable.includes(name) && bytes > kEmptyBytes);
+  if (filled.some(({ name }) => name === "main")) return null;
+  return filled.sort((a, b) => b.bytes - a.bytes)[0]?.name ?? null;
+}
+
 /** @param {string[]} patterns  `shop`, `tenant-*` or `*` @param {string} name */
 export const matches = (patterns, name) =>
   patterns.some((pattern) => (pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : pattern === name));

@@ -85,7 +85,7 @@ export async function post(url, statements, { signal, keepalive, onrows, onprogr
 // Statistics drop comments, so an unused common table expression marks a query.
 const kOwn = "WITH rqlite_console AS (SELECT NULL) ";
 
-/** Marks a SELECT that the console runs for itself, so that the Queries page can hide it. @param {string} sql */
+/** Marks a SELECT that the console runs for itself, so that the Activity page can hide it. @param {string} sql */
 export const own = (sql) => kOwn + sql;
 
 /** @param {string} sql */

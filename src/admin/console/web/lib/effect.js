@@ -28,4 +28,4 @@ export const kConsequences = {
 
 /** Closing the connection does not stop a write. */
 export const kStillRunning =
-  "It may still be running and take effect. Check the Queries page, which can cancel a running statement, and the data before you repeat it.";
+  "It may still be running and take effect. Check the Activity page, which can cancel a running statement, and the data before you repeat it.";

@@ -75,3 +75,13 @@ function add(element, children) {
 export function setText(node, text) {
   if (node.textContent !== text) node.textContent = text;
 }
+
+/** A message of the server, with its `commands` as code. @param {string} text */
+export const withCode = (text) =>
+  text.split(/`([^`]+)`/).map((part, i) => (i % 2 === 1 ? el("code", { text: part }) : part));
+
+/** Names the cells of a row of `table.stacked`. @param {HTMLTableRowElement} row @param {string[]} columns */
+export function titled(row, columns) {
+  for (const cell of row.cells) cell.dataset.column = columns[cell.cellIndex];
+  return row;
+}

@@ -1,4 +1,4 @@
-// Numbers as people read them. What isn't known is a dash.
+// Numbers and times as people read them. What isn't known is a dash.
 
 const kDash = "–";
 const kWhole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
@@ -42,9 +42,30 @@ export function duration(milliseconds) {
   return `${Math.floor(hours / 24)} days`;
 }
 
-/** Time of day, with seconds. @param {number} at  Unix time in milliseconds */
-export const clock = (at) =>
-  new Date(at).toLocaleTimeString("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit" });
+/** @param {number} value */
+const padded = (value) => String(value).padStart(2, "0");
+
+/**
+ * RFC 3339 in the browser's zone, with a space instead of the T: 2026-03-01 15:05:00.250+01:00.
+ * @param {string | number} time  Unix milliseconds, RFC 3339, or the value of a datetime-local input, which is in the browser's zone
+ */
+export function zoned(time) {
+  const date = new Date(time);
+  if (Number.isNaN(date.getTime())) return kDash;
+  const east = -date.getTimezoneOffset();
+  const local = new Date(date.getTime() + east * 60_000).toISOString().replace("T", " ");
+  const offset = `${east < 0 ? "-" : "+"}${padded(Math.floor(Math.abs(east) / 60))}:${padded(Math.abs(east) % 60)}`;
+  return local.replace(/(\.000)?Z$/, east === 0 ? "Z" : offset);
+}
+
+/** The same in whole seconds, as pages show a time. The shell accepts it too. @param {string | number} time */
+export const dateTime = (time) => zoned(time).replace(/\.\d+/, "");
+
+/** Its date alone. @param {string | number} time */
+export const day = (time) => zoned(time).slice(0, 10);
+
+/** Its time of day alone. @param {string | number} time */
+export const clock = (time) => zoned(time).slice(11, 19);
 
 /** n1, n2 and n3 @param {string[]} names */
 export const list = (names) =>

@@ -1,5 +1,6 @@
 // Queries that were run, and those that were saved under a name.
 import { el } from "./el.js";
+import { dateTime } from "./format.js";
 import { keep, recall } from "./keep.js";
 
 /**
@@ -83,7 +84,7 @@ export function pickQuery(first) {
         draw();
       };
       const about = [
-        new Date(entry.at).toLocaleString(),
+        dateTime(entry.at),
         entry.failed ? "failed" : "",
         entry.seconds ? `${(entry.seconds * 1000).toFixed(1)} ms` : "",
       ];

@@ -4,6 +4,7 @@ import { ask, notify } from "../lib/dialog.js";
 import { editionFindings, findingsHint } from "../lib/edition.js";
 import { effectOf, kConsequences } from "../lib/effect.js";
 import { el } from "../lib/el.js";
+import { dateTime } from "../lib/format.js";
 import { save } from "../lib/save.js";
 import { endsWithSemicolon } from "../lib/sql.js";
 import { upload } from "../lib/upload.js";
@@ -331,7 +332,7 @@ function restored(view) {
       el(
         "li",
         {},
-        el("time", { class: "muted", text: new Date(at).toLocaleString() }),
+        el("time", { class: "muted", text: dateTime(at) }),
         ` `,
         el("span", { class: kind === "error" ? "error" : "", text }),
       ),
@@ -367,8 +368,11 @@ function automatic(view) {
       );
       return;
     }
-    const time = (/** @type {string | undefined} */ text) =>
-      text && !text.startsWith("0001") ? new Date(text).toLocaleString() : "not yet";
+    // Only the leader makes backups, and this node may never have led.
+    /** @type {import("./overview/verdict.js").Report | null} */
+    const report = await api.get("api/safety", { signal: view.signal, once: true }).catch(() => null);
+    const ofLeader = report?.databases.find(({ name }) => name === session.database)?.jobs?.backup;
+    const success = Math.max((ofLeader ?? 0) * 1000, Date.parse(state.last_success_time) || 0);
     const pairs = [
       [
         "Destination",
@@ -377,10 +381,10 @@ function automatic(view) {
           : JSON.stringify(state.upload_destination),
       ],
       ["Interval", String(state.upload_interval ?? "")],
-      ["Last success", time(state.last_success_time)],
-      [
-        "Last upload",
-        `${time(state.last_upload_time)}${state.last_upload_bytes ? `, ${inBytes(Number(state.last_upload_bytes))}` : ""}`,
+      ["Last success", success > 0 ? dateTime(success) : ofLeader === 0 ? "not yet" : "unknown"],
+      Date.parse(state.last_upload_time) > 0 && [
+        "Last upload by this node",
+        `${dateTime(state.last_upload_time)}, ${inBytes(Number(state.last_upload_bytes))}`,
       ],
       state.under_way && [
         "In progress",

@@ -2,7 +2,7 @@
 import { ApiError, api, checkSession, clusterRoot, inWords, isAbort, session } from "../lib/api.js";
 import { consoleOf, matches } from "../lib/databases.js";
 import { ask, notify } from "../lib/dialog.js";
-import { el } from "../lib/el.js";
+import { el, titled } from "../lib/el.js";
 import { bytes, plural } from "../lib/format.js";
 import { optionFields } from "./databases/options.js";
 
@@ -12,6 +12,7 @@ import { optionFields } from "./databases/options.js";
  * @property {"creating" | "ready" | "recovering" | "lost" | "dropping"} state
  * @property {string[]} nodes
  * @property {boolean} moving
+ * @property {boolean} [restoring]
  * @property {string} leader
  * @property {number} bytes
  * @property {number} max_bytes
@@ -20,6 +21,7 @@ import { optionFields } from "./databases/options.js";
  * @property {string} [error]  of this node's copy
  */
 
+const kColumns = ["Name", "State", "Leader", "Nodes", "Placement", "Size", "Quota", "Actions"];
 const kRefreshMs = 2000;
 const kChangeMs = 45_000; // longer than the node waits for a change
 
@@ -47,7 +49,7 @@ export async function show(view) {
     if (text === drawn) return;
     drawn = text;
     const focused = rows.contains(document.activeElement) ? document.activeElement?.getAttribute("aria-label") : null;
-    rows.replaceChildren(...entries.map((entry) => row(entry, nodes, again)));
+    rows.replaceChildren(...entries.map((entry) => titled(row(entry, nodes, again), kColumns)));
     for (const one of rows.querySelectorAll("button")) if (one.getAttribute("aria-label") === focused) one.focus();
   }
   const nodes = () => [...new Set(entries.flatMap((entry) => entry.nodes))].sort();
@@ -74,10 +76,10 @@ export async function show(view) {
         onclick: () => create(nodes()).then(again),
       }),
     );
-  const head = ["Name", "State", "Leader", "Nodes", "Placement", "Size", "Quota", "Actions"].map((text) =>
+  const head = kColumns.map((text) =>
     el("th", { scope: "col", class: ["Size", "Quota", "Actions"].includes(text) ? "n" : null, text }),
   );
-  const table = el("table", {}, el("thead", {}, el("tr", {}, head)), rows);
+  const table = el("table", { class: "stacked" }, el("thead", {}, el("tr", {}, head)), rows);
   view.root.append(
     problem,
     el("section", { class: "panel" }, el("div", { class: "scroll", tabindex: 0 }, table), none),
@@ -103,6 +105,7 @@ const send = (method, path, signal, json) =>
 function stateOf(entry) {
   if (entry.state !== "ready") return [entry.state, entry.state === "lost" ? "bad" : "warn"];
   if (!entry.leader) return ["no leader", "bad"];
+  if (entry.restoring) return ["restoring", "warn"];
   return entry.moving ? ["moving", "warn"] : ["ready", "good"];
 }
 

@@ -1,7 +1,7 @@
 // What happened in the cluster, newest first: elections, members, snapshots, backups, errors of all nodes.
 import { api } from "../lib/api.js";
 import { el } from "../lib/el.js";
-import { count } from "../lib/format.js";
+import { count, dateTime } from "../lib/format.js";
 import { icon } from "../lib/icon.js";
 import { listen } from "../lib/live.js";
 
@@ -111,7 +111,7 @@ export async function show(view) {
 /** @param {LogEvent} event */
 function row(event) {
   const at = new Date(event.at);
-  const date = at.toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+  const date = dateTime(event.at);
   const mood = kGood.has(event.kind) ? "good" : kBad.has(event.kind) ? "bad" : "";
   return el(
     "tr",

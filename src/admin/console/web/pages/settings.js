@@ -3,7 +3,7 @@
 import { api, can, mayListUsers, session } from "../lib/api.js";
 import { notify } from "../lib/dialog.js";
 import { el } from "../lib/el.js";
-import { clock, count, duration } from "../lib/format.js";
+import { count, dateTime, duration } from "../lib/format.js";
 import { icon } from "../lib/icon.js";
 
 /**
@@ -72,12 +72,11 @@ const pairs = (rows) =>
 
 /** @param {any} status */
 function facts(status) {
-  const started = new Date(status.node?.start_time);
   return pairs([
     ["Node", session.node],
     ["Version", `${status.build?.version} (${String(status.build?.commit).slice(0, 12)})`],
-    ["Built", String(status.build?.build_time).replace("T", " ").slice(0, 16)],
-    ["Started", `${started.toLocaleDateString("en-GB", { dateStyle: "medium" })}, ${clock(started.getTime())}`],
+    ["Built", dateTime(status.build?.build_time)],
+    ["Started", dateTime(status.node?.start_time)],
     ["SQLite", status.store?.sqlite3?.version ?? "–"],
     [
       "Machine",

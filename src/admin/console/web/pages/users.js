@@ -1,7 +1,7 @@
 // The users of the cluster with their permissions and tokens, and the nodes that may not have them yet.
 import { inWords, isAbort, session } from "../lib/api.js";
-import { el, setText } from "../lib/el.js";
-import { list } from "../lib/format.js";
+import { el, setText, titled } from "../lib/el.js";
+import { dateTime, day, list } from "../lib/format.js";
 import { addUser, createToken, dropUser, editUser, loadAccess, revokeToken } from "./users/changes.js";
 
 /** @typedef {import("./users/changes.js").Access} Access */
@@ -9,6 +9,7 @@ import { addUser, createToken, dropUser, editUser, loadAccess, revokeToken } fro
 /** @typedef {(text: string, label: string, run: () => Promise<unknown>) => HTMLElement | false} Button */
 
 const kRefreshMs = 5000;
+const kColumns = ["Name", "Permissions", "Tokens", "Actions"];
 
 /** @param {import("../app.js").View} view */
 export async function show(view) {
@@ -34,7 +35,7 @@ export async function show(view) {
     setText(dropped, access.dropped.length ? `Dropped, even if a users file has them: ${list(access.dropped)}.` : "");
     if (JSON.stringify(access.users) === drawn) return;
     drawn = JSON.stringify(access.users);
-    rows.replaceChildren(...access.users.map((user) => row(user, button)));
+    rows.replaceChildren(...access.users.map((user) => titled(row(user, button), kColumns)));
   }
   const again = () =>
     refresh().catch((error) => {
@@ -48,10 +49,8 @@ export async function show(view) {
     view.actions.append(
       el("button", { type: "button", class: "primary", text: "New user…", onclick: () => addUser().then(again) }),
     );
-  const head = ["Name", "Permissions", "Tokens", "Actions"].map((text) =>
-    el("th", { scope: "col", class: text === "Actions" ? "n" : null, text }),
-  );
-  const table = el("table", {}, el("thead", {}, el("tr", {}, head)), rows);
+  const head = kColumns.map((text) => el("th", { scope: "col", class: text === "Actions" ? "n" : null, text }));
+  const table = el("table", { class: "stacked" }, el("thead", {}, el("tr", {}, head)), rows);
   view.root.append(problem, doubt, el("div", { class: "panel scroll", tabindex: 0 }, table), dropped);
   while (!view.signal.aborted) {
     await new Promise((resolve) => setTimeout(resolve, kRefreshMs));
@@ -78,11 +77,12 @@ function row(user, button) {
         "span",
         {},
         el("code", { text: token.id }),
-        token.created && el("small", { class: "muted", title: token.created, text: `created ${day(token.created)}` }),
+        token.created &&
+          el("small", { class: "muted", title: dateTime(token.created), text: `created ${day(token.created)}` }),
         token.expires &&
           el("span", {
             class: token.expired ? "badge bad" : "badge",
-            title: token.expires,
+            title: dateTime(token.expires),
             text: `${token.expired ? "expired" : "expires"} ${day(token.expires)}`,
           }),
       ),
@@ -116,5 +116,3 @@ function row(user, button) {
     ),
   );
 }
-
-const day = (/** @type {string} */ time) => new Date(time).toLocaleDateString("en-GB", { dateStyle: "medium" });

@@ -1,6 +1,6 @@
 // The findings of GET /findings, each with its cause and its remedy. Hidden while there are none.
 import { api, can } from "../../lib/api.js";
-import { el } from "../../lib/el.js";
+import { el, withCode } from "../../lib/el.js";
 
 /**
  * @typedef {{severity: "warning" | "critical", code: string, area: string, cause: string, remedy: string,
@@ -49,8 +49,8 @@ export class Findings {
             "li",
             {},
             el("span", { class: `badge ${critical(finding) ? "bad" : "warn"}`, text: finding.severity }),
-            ` ${finding.area}: ${finding.cause}`,
-            el("p", { class: "muted", text: finding.remedy }),
+            withCode(` ${finding.area}: ${finding.cause}`),
+            el("p", { class: "muted" }, withCode(finding.remedy)),
           ),
         ),
     );

@@ -1,6 +1,7 @@
 // Whether the data is safe, in words. The server's findings decide what is a fault. This adds only that a protection
 // which is absent, or about which nothing is known, is never shown as good. No DOM: values in, texts out.
-import { bytes, duration, list, plural } from "../../lib/format.js";
+import { kEmptyBytes } from "../../lib/databases.js";
+import { bytes, day, duration, list, plural } from "../../lib/format.js";
 
 /**
  * @typedef {object} Report  of api/safety. Times are Unix times in seconds, and 0 means never
@@ -33,7 +34,6 @@ import { bytes, duration, list, plural } from "../../lib/format.js";
  */
 
 const kLevels = ["none", "good", "unknown", "warn", "bad"];
-const kEmptyBytes = 4096; // a database without tables has one page
 
 /** @type {(level: Level, value: string, detail: string, risk?: number) => Check} */
 const check = (level, value, detail, risk) => ({ level, value, detail, risk });
@@ -100,9 +100,8 @@ function certificate({ certificates }, now) {
   if (certificates.length === 0) return check("none", "No TLS", "Connections are not encrypted.");
   if (certificates.includes(null)) return check("bad", "Unreadable", "A certificate cannot be read.");
   const end = Math.min(...certificates.map(Number));
-  const day = new Date(end * 1000).toISOString().slice(0, 10);
-  if (end <= now) return check("bad", "Expired", `The first expired on ${day}.`, -end);
-  return check("good", `${span(end - now)} left`, `The first expires on ${day}.`, -end);
+  if (end <= now) return check("bad", "Expired", `The first expired on ${day(end * 1000)}.`, -end);
+  return check("good", `${span(end - now)} left`, `The first expires on ${day(end * 1000)}.`, -end);
 }
 
 /**
