@@ -90,6 +90,7 @@ class TestDatabase {
     options.after = save("after", after_);
     options.present = save("present", image());
     options.foreign_keys = true;
+    options.examples = 2;
     return options;
   }
 

@@ -44,6 +44,21 @@ void expect_prevented(const std::string& write, const std::string& later, const 
   EXPECT_EQ(db.script, "");
 }
 
+TEST(Undo, ShowsExamplesOfEachKindOfChange) {
+  TestDatabase db(kShop);
+  ASSERT_EQ(db.write("INSERT INTO orders VALUES(4, 'd', NULL); UPDATE orders SET v = 0 WHERE id < 3;"
+                     "DELETE FROM orders WHERE id = 3"),
+            "");
+  const Result<Report> report = db.undo();
+  ASSERT_TRUE(report);
+  const auto orders = std::ranges::find(report->tables, "orders", &TableSummary::name);
+  ASSERT_NE(orders, report->tables.end());
+  const auto text = [](const ChangedRow& one) { return one.change + " " + one.row + " " + one.values; };
+  EXPECT_EQ(list_of(orders->examples, "; ", text),
+            "deleted id=3 code: 'c', v: 5; updated id=1 v: 5 -> 0; updated id=2 v: 5 -> 0; "
+            "inserted id=4 code: 'd', v: NULL");
+}
+
 TEST(Undo, ReportsRowsThatDifferOnlyInCaseTypeOrSign) {
   for (const char* const change : {"code = 'AX'", "v = 0", "v = -0.0", "v = '0.0'"})
     expect_prevented("UPDATE orders SET v = 0.0, code = code || 'x'",
