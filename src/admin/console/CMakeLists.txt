@@ -1,7 +1,6 @@
 component(console COLD DEPS base io text command raft sql auth http replica store transport cluster database transaction
-  hosting ops connect
-  LIBS rq_console_pb dep_zlib TEST_DEPS test_support)
-messages(rq_console_pb console.proto rq_cluster_pb)
+  hosting ops connect activity
+  LIBS dep_zlib TEST_DEPS test_support)
 
 # The page: packed, and embedded as it is.
 file(GLOB_RECURSE page CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/web/*)

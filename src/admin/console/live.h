@@ -21,12 +21,12 @@
 #include <string>
 #include <vector>
 
+#include "activity/members.h"
 #include "base/loop.h"
 #include "base/workers.h"
 #include "console/audience.h"
 #include "console/event_log.h"
 #include "console/log_feed.h"
-#include "console/members.h"
 #include "console/observer.h"
 #include "console/sampler.h"
 #include "console/state.h"
@@ -34,6 +34,9 @@
 #include "http/api.h"
 
 namespace rq::console {
+
+using activity::Answer;
+using activity::Members;
 
 class Live {
  public:

@@ -6,7 +6,7 @@
 #include <set>
 #include <string>
 
-#include "console/console.pb.h"
+#include "activity/console.pb.h"
 #include "console/event_log.h"
 #include "database/node.h"
 

@@ -6,8 +6,8 @@
 #include <string>
 #include <utility>
 
+#include "activity/console.pb.h"
 #include "base/histogram.h"
-#include "console/console.pb.h"
 #include "database/node.h"
 #include "http/api.h"
 #include "http/server.h"

@@ -100,12 +100,6 @@ std::string random_secret() {
 
 }  // namespace
 
-void respond_error(const http::Api& api, http::Exchange& exchange, int status, std::string_view text,
-                   std::string_view extra) {
-  api.respond(exchange, status, http::kJson, JsonObject().text("error", text).json() + "\n",
-              kNoStore + std::string(extra));
-}
-
 SignIn::SignIn(SignInOptions options, http::Api& api, Clock& clock, Logouts* logouts, SharedLoginTries& logins)
     : options_(std::move(options)), api_(api), clock_(clock), logouts_(logouts), logins_(logins) {
   const auto add = [&api](const char* path, std::string_view method, http::Handler handler) {

@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "console/login_tries.h"
 #include "console/logouts.h"
-#include "http/api.h"
+#include "http/json_error.h"
 
 namespace rq::console {
 
@@ -47,9 +47,5 @@ class SignIn {
   Logouts* const logouts_;
   SharedLoginTries& logins_;
 };
-
-// {"error":"text"}
-void respond_error(const http::Api& api, http::Exchange& exchange, int status, std::string_view text,
-                   std::string_view extra = {});
 
 }  // namespace rq::console

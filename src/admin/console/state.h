@@ -9,7 +9,7 @@
 #include <span>
 #include <string>
 
-#include "console/console.pb.h"
+#include "activity/console.pb.h"
 #include "replica/membership.h"
 
 namespace rq::console {

@@ -5,7 +5,7 @@ add_library(rqlited_parts OBJECT ${sources} ${CMAKE_BINARY_DIR}/generated/licens
 target_compile_options(rqlited_parts PRIVATE ${RQ_WARNINGS} ${RQ_COLD_OPTIONS})
 target_compile_definitions(rqlited_parts PRIVATE RQ_COMPILER="${RQ_COMPILER}")
 target_link_libraries(rqlited_parts
-  PUBLIC rq_archive rq_catalog rq_changes rq_config rq_connect rq_console rq_database rq_extensions rq_health rq_history rq_hosting rq_hrana rq_http rq_import rq_ops rq_relay rq_restore rq_services rq_setup rq_store rq_transport rq_undo rq_upgrade rq_web)
+  PUBLIC rq_activity rq_archive rq_catalog rq_changes rq_config rq_connect rq_console rq_database rq_extensions rq_health rq_history rq_hosting rq_hrana rq_http rq_import rq_ops rq_relay rq_restore rq_services rq_setup rq_store rq_transport rq_undo rq_upgrade rq_web)
 rq_precompiled(rqlited_parts NODE)
 set_source_files_properties(new_delete.cc PROPERTIES COMPILE_OPTIONS -O2 SKIP_PRECOMPILE_HEADERS ON)  # it is not cold
 set_source_files_properties(${CMAKE_BINARY_DIR}/generated/licenses.cc PROPERTIES COMPILE_OPTIONS -Wno-overlength-strings)

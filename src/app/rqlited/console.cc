@@ -10,15 +10,15 @@
 #include <string>
 #include <string_view>
 
+#include "activity/activity.h"
+#include "activity/members.h"
 #include "app/rqlited/discovery.h"
 #include "app/rqlited/version.h"
 #include "auth/sessions.h"
-#include "console/activity.h"
 #include "console/check.h"
 #include "console/connect_page.h"
 #include "console/live.h"
 #include "console/logouts.h"
-#include "console/members.h"
 #include "console/plain_page.h"
 #include "console/safety.h"
 #include "console/settings.h"
@@ -132,12 +132,12 @@ class Console final : public Part {
   io::Disk* disk_ = nullptr;
   std::shared_ptr<Shared> shared_;  // null while the console is disabled
   // Until the end: nodes that ask late still find them.
-  std::optional<console::Members> members_;
+  std::optional<activity::Members> members_;
   std::optional<console::Live> live_;
   std::optional<console::Logouts> logouts_;
   std::optional<console::SignIn> sign_in_;
-  std::optional<console::Recorder> recorder_;
-  std::optional<console::Activity> activity_;
+  std::optional<activity::Recorder> recorder_;
+  std::optional<activity::Activity> activity_;
   std::optional<console::Support> support_;
   std::optional<console::Check> check_;
 };

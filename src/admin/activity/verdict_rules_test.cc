@@ -1,12 +1,12 @@
-#include "console/verdict_rules.h"
+#include "activity/verdict_rules.h"
 
 #include <gtest/gtest.h>
 
-#include "console/outage_rules.h"
-#include "console/workload_files.h"
+#include "activity/outage_rules.h"
+#include "activity/workload_files.h"
 #include "support/memory_disk.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 using pb::Expense;
@@ -153,4 +153,4 @@ TEST_F(VerdictTest, TheSumOfAnEarlierReleaseIsJudgedToo) {
 }
 
 }  // namespace
-}  // namespace rq::console
+}  // namespace rq::activity

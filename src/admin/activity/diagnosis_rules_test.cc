@@ -1,10 +1,10 @@
-#include "console/diagnosis_rules.h"
+#include "activity/diagnosis_rules.h"
 
 #include <gtest/gtest.h>
 
-#include "console/blame_rules.h"
+#include "activity/blame_rules.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 using pb::Expense;
@@ -58,4 +58,4 @@ TEST(Diagnosis, AHoldersStatementsOmitOnlyTransactionControl) {
 }
 
 }  // namespace
-}  // namespace rq::console
+}  // namespace rq::activity

@@ -9,7 +9,7 @@
 
 #include "transaction/open_transaction.h"
 
-namespace rq::console {
+namespace rq::activity {
 
 struct LockWaits {
   std::vector<transaction::TransactionFacts> transactions;
@@ -27,4 +27,4 @@ struct HeldStatements {
 };
 HeldStatements statements_of(const transaction::TransactionFacts& holder);
 
-}  // namespace rq::console
+}  // namespace rq::activity

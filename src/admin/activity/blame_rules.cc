@@ -1,11 +1,11 @@
-#include "console/blame_rules.h"
+#include "activity/blame_rules.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "sql/statement_facts.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 using transaction::TransactionFacts;
@@ -63,4 +63,4 @@ HeldStatements statements_of(const TransactionFacts& holder) {
   return out;
 }
 
-}  // namespace rq::console
+}  // namespace rq::activity

@@ -1,4 +1,4 @@
-#include "console/members.h"
+#include "activity/members.h"
 
 #include <memory>
 #include <mutex>
@@ -6,7 +6,7 @@
 
 #include "cluster/peer_call.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 using transport::CallType;
@@ -93,4 +93,4 @@ void Members::ask_all(const pb::LookRequest& request, std::chrono::nanoseconds w
   }
 }
 
-}  // namespace rq::console
+}  // namespace rq::activity

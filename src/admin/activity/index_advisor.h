@@ -14,7 +14,7 @@
 #include "base/result.h"
 #include "sql/connection.h"
 
-namespace rq::console {
+namespace rq::activity {
 
 // The statements that recreate the schema of `database` and the results of its last ANALYZE. Errors: those of a query.
 Result<std::vector<std::string>> schema_script(sql::Connection& database);
@@ -30,4 +30,4 @@ struct AdviceOptions {
 Result<std::vector<std::string>> advise_indexes(const std::vector<std::string>& schema, const std::string& sql,
                                                 const AdviceOptions& options);
 
-}  // namespace rq::console
+}  // namespace rq::activity

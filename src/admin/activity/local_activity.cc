@@ -1,4 +1,4 @@
-#include "console/local_activity.h"
+#include "activity/local_activity.h"
 
 #include <algorithm>
 #include <optional>
@@ -8,7 +8,7 @@
 #include "base/strings.h"
 #include "transaction/transactions.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 using sql::Statements;
@@ -203,4 +203,4 @@ void LocalActivity::cancel(store::Store& store, std::string_view id, pb::LookRes
   out.set_cancel_undecided(!canceled && canceled.error().code == Errc::Timeout);
 }
 
-}  // namespace rq::console
+}  // namespace rq::activity

@@ -1,4 +1,4 @@
-#include "console/activity_json.h"
+#include "activity/activity_json.h"
 
 #include <algorithm>
 #include <map>
@@ -6,10 +6,10 @@
 #include <tuple>
 #include <utility>
 
+#include "activity/verdict_rules.h"
 #include "base/json_writer.h"
-#include "console/verdict_rules.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 std::string why_silent(const Error& error) {
@@ -251,4 +251,4 @@ std::string console_json(const std::vector<Answer>& answers) {
       .json();
 }
 
-}  // namespace rq::console
+}  // namespace rq::activity

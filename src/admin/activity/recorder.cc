@@ -1,9 +1,9 @@
-#include "console/recorder.h"
+#include "activity/recorder.h"
 
 #include <algorithm>
 #include <utility>
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 constexpr Pause kBusyInterval = std::chrono::milliseconds(97);  // not in step with an application's timers
@@ -118,4 +118,4 @@ std::string Recorder::lock_holder() const {
   return node_.clock().now() < holder_until_ ? holder_ : "";
 }
 
-}  // namespace rq::console
+}  // namespace rq::activity

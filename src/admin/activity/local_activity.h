@@ -11,11 +11,11 @@
 #include <string>
 #include <string_view>
 
+#include "activity/console.pb.h"
 #include "base/result.h"
-#include "console/console.pb.h"
 #include "store/store.h"
 
-namespace rq::console {
+namespace rq::activity {
 
 class LocalActivity {
  public:
@@ -34,4 +34,4 @@ class LocalActivity {
   const std::string prefix_;  // of the IDs of this process
 };
 
-}  // namespace rq::console
+}  // namespace rq::activity

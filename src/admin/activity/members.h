@@ -10,10 +10,10 @@
 #include <utility>
 #include <vector>
 
-#include "console/console.pb.h"
+#include "activity/console.pb.h"
 #include "database/node.h"
 
-namespace rq::console {
+namespace rq::activity {
 
 // What one member said, or why it didn't.
 struct Answer {
@@ -46,4 +46,4 @@ class Members {
   Server activity_, console_;
 };
 
-}  // namespace rq::console
+}  // namespace rq::activity

@@ -1,14 +1,14 @@
-#include "console/workload_files.h"
+#include "activity/workload_files.h"
 
 #include <zlib.h>
 
 #include <algorithm>
 #include <map>
 
+#include "activity/verdict_rules.h"
 #include "base/strings.h"
-#include "console/verdict_rules.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 template <class Minutes>
@@ -151,4 +151,4 @@ void WorkloadFiles::prune(std::int64_t current_hour) {
   }
 }
 
-}  // namespace rq::console
+}  // namespace rq::activity

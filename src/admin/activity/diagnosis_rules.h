@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "console/console.pb.h"
+#include "activity/console.pb.h"
 
-namespace rq::console {
+namespace rq::activity {
 
 inline constexpr std::int64_t kMinuteMs = 60'000, kHourMs = 60 * kMinuteMs;
 inline constexpr std::uint64_t kSlowSyncUs = 10'000;  // also of a commit
@@ -46,4 +46,4 @@ struct Diagnosis {
 Diagnosis diagnose_statement(const pb::Expense& one);
 std::vector<Diagnosis> diagnose(const std::vector<pb::Workload>& workloads);  // the worst first
 
-}  // namespace rq::console
+}  // namespace rq::activity

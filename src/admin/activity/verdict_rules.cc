@@ -1,10 +1,10 @@
-#include "console/verdict_rules.h"
+#include "activity/verdict_rules.h"
 
 #include <algorithm>
 
-#include "console/outage_rules.h"
+#include "activity/outage_rules.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 constexpr std::uint64_t kStallUs = 250'000;        // of one wait that a person notices
@@ -100,4 +100,4 @@ Verdict verdict_of(std::vector<pb::Workload> workloads, const pb::Period& period
   return out;
 }
 
-}  // namespace rq::console
+}  // namespace rq::activity

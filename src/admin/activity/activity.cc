@@ -1,7 +1,8 @@
-#include "console/activity.h"
+#include "activity/activity.h"
 
 #include <algorithm>
 
+#include "activity/activity_json.h"
 #include "auth/authorize.h"
 #include "base/contain.h"
 #include "base/go_text.h"
@@ -9,10 +10,9 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "cluster/peer_call.h"
-#include "console/activity_json.h"
-#include "console/sign_in.h"
+#include "http/json_error.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 constexpr auto kResponseTime = std::chrono::seconds(3);  // of a member
@@ -234,4 +234,4 @@ void Activity::respond(const Cancel& cancel, const std::vector<Answer>& answers)
                   "; it may have ended already, or belong to another database");
 }
 
-}  // namespace rq::console
+}  // namespace rq::activity

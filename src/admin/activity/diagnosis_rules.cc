@@ -1,4 +1,4 @@
-#include "console/diagnosis_rules.h"
+#include "activity/diagnosis_rules.h"
 
 #include <algorithm>
 #include <map>
@@ -7,7 +7,7 @@
 #include "sql/statements.h"
 #include "transaction/exclusive_uses.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 using pb::Expense;
@@ -227,4 +227,4 @@ std::vector<Diagnosis> diagnose(const std::vector<pb::Workload>& workloads) {
   return out;
 }
 
-}  // namespace rq::console
+}  // namespace rq::activity

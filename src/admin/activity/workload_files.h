@@ -9,10 +9,10 @@
 #include <deque>
 #include <string>
 
-#include "console/console.pb.h"
+#include "activity/console.pb.h"
 #include "io/disk.h"
 
-namespace rq::console {
+namespace rq::activity {
 
 class WorkloadFiles {
  public:
@@ -46,4 +46,4 @@ class WorkloadFiles {
   std::deque<pb::Workload> unsaved_;
 };
 
-}  // namespace rq::console
+}  // namespace rq::activity

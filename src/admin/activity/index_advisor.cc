@@ -1,4 +1,4 @@
-#include "console/index_advisor.h"
+#include "activity/index_advisor.h"
 
 #include <algorithm>
 #include <set>
@@ -8,7 +8,7 @@
 #include "sql/additions.h"
 #include "sql/captured_tables.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 using Texts = std::vector<std::string>;
@@ -194,4 +194,4 @@ Result<Texts> advise_indexes(const Texts& schema, const std::string& sql, const 
   return IndexTrials(*copy, sql, options).advise();
 }
 
-}  // namespace rq::console
+}  // namespace rq::activity

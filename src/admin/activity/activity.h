@@ -6,14 +6,14 @@
 
 #include <string>
 
+#include "activity/local_activity.h"
+#include "activity/members.h"
+#include "activity/recorder.h"
 #include "base/workers.h"
-#include "console/local_activity.h"
-#include "console/members.h"
-#include "console/recorder.h"
 #include "database/node.h"
 #include "http/api.h"
 
-namespace rq::console {
+namespace rq::activity {
 
 class Activity {
  public:
@@ -49,4 +49,4 @@ class Activity {
   Workers cancels_{"cancel", 1, 100};  // they wait for the cluster, and must not delay the lists
 };
 
-}  // namespace rq::console
+}  // namespace rq::activity

@@ -1,11 +1,11 @@
-#include "console/outage_rules.h"
+#include "activity/outage_rules.h"
 
 #include <algorithm>
 #include <map>
 #include <set>
 #include <string>
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 constexpr std::int64_t kAftermathMs = 3000;  // in which the requests that have waited end
@@ -145,4 +145,4 @@ std::vector<Diagnosis> diagnose_outages(const std::vector<pb::Workload>& workloa
   return out;
 }
 
-}  // namespace rq::console
+}  // namespace rq::activity

@@ -10,14 +10,14 @@
 #include <optional>
 #include <string>
 
+#include "activity/diagnosis_rules.h"
+#include "activity/members.h"
+#include "activity/outage_rules.h"
+#include "activity/workload_files.h"
+#include "activity/workload_meter.h"
 #include "base/loop.h"
-#include "console/diagnosis_rules.h"
-#include "console/members.h"
-#include "console/outage_rules.h"
-#include "console/workload_files.h"
-#include "console/workload_meter.h"
 
-namespace rq::console {
+namespace rq::activity {
 
 class Recorder {
  public:
@@ -64,4 +64,4 @@ class Recorder {
   Loop loop_{{"recorder"}, [this] { return pass(); }};
 };
 
-}  // namespace rq::console
+}  // namespace rq::activity

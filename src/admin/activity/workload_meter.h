@@ -10,11 +10,11 @@
 #include <string>
 #include <vector>
 
-#include "console/blame_rules.h"
-#include "console/console.pb.h"
+#include "activity/blame_rules.h"
+#include "activity/console.pb.h"
 #include "store/store.h"
 
-namespace rq::console {
+namespace rq::activity {
 
 class WorkloadMeter {
  public:
@@ -49,4 +49,4 @@ class WorkloadMeter {
   SteadyTime advice_until_;
 };
 
-}  // namespace rq::console
+}  // namespace rq::activity

@@ -5,9 +5,9 @@
 #include <optional>
 #include <vector>
 
-#include "console/diagnosis_rules.h"
+#include "activity/diagnosis_rules.h"
 
-namespace rq::console {
+namespace rq::activity {
 
 // Watches one node. It ignores the time before a new cluster has its first leader.
 class OutageWatch {
@@ -33,4 +33,4 @@ class OutageWatch {
 // fewer nodes is an entry of its own, which costs only what their clients waited.
 std::vector<Diagnosis> diagnose_outages(const std::vector<pb::Workload>& workloads, int nodes);
 
-}  // namespace rq::console
+}  // namespace rq::activity

@@ -1,10 +1,10 @@
-#include "console/index_advisor.h"
+#include "activity/index_advisor.h"
 
 #include <gtest/gtest.h>
 
 #include "sql/test_connection.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 // The judge is SQLite's count of the rows that a statement scans when it runs on real data.
@@ -111,4 +111,4 @@ TEST_F(IndexAdvisorTest, FailsWhenItCannotJudge) {
 }
 
 }  // namespace
-}  // namespace rq::console
+}  // namespace rq::activity

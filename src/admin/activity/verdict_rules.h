@@ -5,9 +5,9 @@
 #include <string>
 #include <vector>
 
-#include "console/diagnosis_rules.h"
+#include "activity/diagnosis_rules.h"
 
-namespace rq::console {
+namespace rq::activity {
 
 // Sets `is_problem` and `timeline` in one minute of one node. Each minute is judged alone, so that a long period
 // neither hides an incident nor adds ordinary work up to one.
@@ -26,4 +26,4 @@ struct Reporters {
 // `workloads`: one for each node.
 Verdict verdict_of(std::vector<pb::Workload> workloads, const pb::Period& period, Reporters reporters);
 
-}  // namespace rq::console
+}  // namespace rq::activity

@@ -5,9 +5,9 @@
 #include <string>
 #include <vector>
 
-#include "console/members.h"
+#include "activity/members.h"
 
-namespace rq::console {
+namespace rq::activity {
 
 std::string activity_json(const std::vector<Answer>& answers);                   // GET /activity
 std::string top_json(const std::vector<Answer>& answers, std::size_t rows_max);  // GET /activity/top
@@ -19,4 +19,4 @@ std::string slow_json(const std::vector<Answer>& answers, const pb::Period& peri
 // As GET /activity shows it. The ID that a member of an earlier release reports is extended by the time of its start.
 std::string id_of(const pb::LookResponse& said, const pb::Running& running);
 
-}  // namespace rq::console
+}  // namespace rq::activity

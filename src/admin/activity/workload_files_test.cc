@@ -1,11 +1,11 @@
-#include "console/workload_files.h"
+#include "activity/workload_files.h"
 
 #include <gtest/gtest.h>
 
-#include "console/diagnosis_rules.h"
+#include "activity/diagnosis_rules.h"
 #include "support/memory_disk.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 struct WorkloadFilesTest : ::testing::Test {
@@ -64,4 +64,4 @@ TEST_F(WorkloadFilesTest, ACorruptFileIsReportedAndReplaced) {
 }
 
 }  // namespace
-}  // namespace rq::console
+}  // namespace rq::activity

@@ -1,14 +1,14 @@
-#include "console/workload_meter.h"
+#include "activity/workload_meter.h"
 
 #include <algorithm>
 #include <utility>
 
-#include "console/diagnosis_rules.h"
-#include "console/index_advisor.h"
+#include "activity/diagnosis_rules.h"
+#include "activity/index_advisor.h"
 #include "sql/statement_facts.h"
 #include "transaction/transactions.h"
 
-namespace rq::console {
+namespace rq::activity {
 namespace {
 
 using pb::Expense;
@@ -214,4 +214,4 @@ pb::Workload WorkloadMeter::take() {
   return out;
 }
 
-}  // namespace rq::console
+}  // namespace rq::activity
