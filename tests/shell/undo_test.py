@@ -118,6 +118,8 @@ def test_several_matches_conflicts_and_mistakes():
         node.execute("UPDATE shop_product SET price = price + 1 WHERE name = 'pot'")
         out = succeeds(node, ".writes delete from shop_order")
         assert "No write matches, of 7 in the last hour" in out, out
+        for period in ("--from 15 minutes ago", "--since='1 hour ago' --to now", "--from yesterday 2pm UTC"):
+            assert len(ids_in(succeeds(node, f".writes {period} update price 0"))) == 3, period
         assert "(the last of 3 that differ only in values)" in succeeds(node, ".writes --limit 5")
         assert "\x1b" not in succeeds(node, ".writes", ".undo --table shop_order insert 2J --all --dry-run")
         for command, message in {

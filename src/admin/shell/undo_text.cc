@@ -5,9 +5,11 @@
 #include <cctype>
 #include <vector>
 
+#include "base/letters.h"
 #include "base/strings.h"
 #include "shell/client.h"
 #include "shell/render.h"
+#include "text/moment.h"
 
 namespace rq::shell {
 namespace {
@@ -39,6 +41,20 @@ std::string_view take_word(std::string_view& rest, bool is_value) {
   const std::string_view word = rest.substr(0, end).substr(quoted ? 1 : 0);
   rest.remove_prefix(std::min(end + 1, rest.size()));
   return word;
+}
+
+// A time can have several words, and "15 minutes ago" must not become the log index 15 and a text.
+std::string_view take_point(std::string_view& rest) {
+  constexpr int kWordsMax = 5;
+  const char* const begin = trimmed(rest).data();
+  std::string_view point = take_word(rest, true), after = rest;
+  for (int words = 1; words < kWordsMax && !take_word(after, false).empty(); ++words) {
+    const std::string_view longer = trimmed(std::string_view(begin, after.data()));
+    if (!text::parse_moment(lower_case(longer))) continue;
+    point = longer;
+    rest = after;
+  }
+  return point;
 }
 
 std::string target_with(std::string route, const std::map<std::string, std::string>& parameters,
@@ -119,7 +135,8 @@ Result<WriteArguments> WriteArguments::parse(Command command, std::string_view a
       continue;
     }
     if (spelled != word) rest = std::string_view(word.data() + spelled.size() + 1, rest.data() + rest.size());
-    const std::string_view value = option->has_value ? take_word(rest, true) : "true";
+    const bool is_point = option->parameter == "from" || option->parameter == "to";
+    const std::string_view value = is_point ? take_point(rest) : option->has_value ? take_word(rest, true) : "true";
     if (value.empty() || value.starts_with("--") || (spelled != word && !option->has_value))
       return fail(Errc::BadRequest,
                   std::string(spelled) + (option->has_value ? " requires a value" : " takes no value"));
