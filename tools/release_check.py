@@ -26,7 +26,7 @@ CLUSTER_FILES = "tests/cluster/*/* tests/cluster/*.cc tests/cluster/CMakeLists.t
 DRIVER_FILES = "clients/* tests/drivers/*.toml"
 UNIT_FILES = "src/* tests/support/* tests/import/* tests/fuzz/* tests/scripts/* tests/sim/* tests/CMakeLists.txt"
 SANITIZER_FILES = f"{UNIT_FILES} tests/clients/recorded/* tools/*.supp tests/cluster/databases_cycles_test.py"
-PACKAGE_FILES = "packaging/* LICENSE tools/pg*import* tests/conformance/* tests/cluster/platforms_test.py"
+PACKAGE_FILES = "packaging/* LICENSE clients/pgimport/* tests/conformance/* tests/cluster/platforms_test.py"
 # The command of each step, and patterns of its test files. step_inputs.py adds what those import, and the product.
 STEPS = {
     "conformance": (

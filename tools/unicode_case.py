@@ -47,7 +47,7 @@ def main() -> None:
         header += f"inline constexpr auto kTo{name} = std::to_array<CaseRun>({{\n{listed(table, '{{{}}},')}\n}});\n"
         module += f"TO_{name.upper()} = [\n{listed(table, '({}),')}\n]\n"
     (TOP / "src/query/sql/case_tables.h").write_text(header + "// clang-format on\n\n}  // namespace rq::sql\n")
-    (TOP / "tools/pgimport/case_tables.py").write_text(module)
+    (TOP / "clients/pgimport/pgimport/case_tables.py").write_text(module)
 
 
 if __name__ == "__main__":

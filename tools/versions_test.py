@@ -40,7 +40,8 @@ class VersionsTest(unittest.TestCase):
                 self.assertEqual(set(re.findall(pattern, (TOP / name).read_text())), {str(NUMBER)}, pattern)
 
     def test_every_driver_is_checked(self):
-        for driver in (path for path in (TOP / "clients").iterdir() if path.is_dir()):
+        """The importer ships with the server, and has no version of its own."""
+        for driver in (path for path in (TOP / "clients").iterdir() if path.is_dir() and path.name != "pgimport"):
             self.assertTrue(any((TOP / name).is_relative_to(driver) for name in PLACES), driver)
 
     def test_npm_installs_the_same_package_from_a_git_url(self):

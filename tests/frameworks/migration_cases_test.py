@@ -126,7 +126,7 @@ def test_a_named_check_of_an_import_outlasts_alter_column_and_goes_with_its_colu
 
     def imported(*options):
         with tempfile.TemporaryDirectory() as folder:
-            command = [sys.executable, TOP / "tools/pg_import.py", *options, f"{folder}/db"]
+            command = [sys.executable, TOP / "clients/pgimport", *options, f"{folder}/db"]
             subprocess.run(command, input=dump.encode(), capture_output=True, check=True)
             with contextlib.closing(sqlite3.connect(f"{folder}/db")) as plain:
                 return database(rows(plain, "SELECT sql FROM sqlite_schema")[0][0])

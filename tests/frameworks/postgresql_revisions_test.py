@@ -68,7 +68,7 @@ def clear():
 
 def move():
     with tempfile.TemporaryDirectory() as folder:
-        command = [sys.executable, TOP / "tools/pg_import.py", "--for=sqlalchemy", "--compatibility=postgresql"]
+        command = [sys.executable, TOP / "clients/pgimport", "--for=sqlalchemy", "--compatibility=postgresql"]
         done = subprocess.run([*command, f"{folder}/db"], input=pg_dump("m"), capture_output=True)
         assert done.returncode == 0, done.stderr
         assert node().request("POST", "/db/load", Path(folder, "db").read_bytes())[0] == 200

@@ -24,7 +24,7 @@ from django.db.models.expressions import RawSQL
 from migrating import django_database, main, migrate, new_database, revise, state_of
 from random_schemas import Part, quoted
 
-sys.path.append(str(TOP / "tools"))
+sys.path.append(str(TOP / "clients/pgimport"))
 from pgimport import cli  # noqa: E402
 
 SEED, ROUNDS = os.environ.get("RQ_COMMIT_SEED", "1"), int(os.environ.get("RQ_ROUNDS", "3"))
