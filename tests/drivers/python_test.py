@@ -9,6 +9,7 @@ import doctest
 import functools
 import itertools
 import os
+import pickle
 import random
 import signal
 import sqlite3
@@ -434,6 +435,11 @@ def test_the_examples_of_the_docstrings():
         text = module.__doc__.replace("rqlite://localhost:4001", new_database())
         result = doctest.DocTestRunner().run(doctest.DocTestParser().get_doctest(text, {}, module.__name__, None, 0))
         assert result.attempted and not result.failed
+
+
+def test_pickles_of_release_6_can_be_loaded():
+    assert pickle.loads(b"crqlitepp._backfill\nBackfillProgress\n.") is rqlitepp.BackfillProgress
+    assert issubclass(pickle.loads(b"crqlitepp._cluster\nUnavailable\n."), rqlitepp.OperationalError)
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@
 """
 
 import datetime
+import sys
 from sqlite3 import (
     PARSE_COLNAMES,
     PARSE_DECLTYPES,
@@ -27,7 +28,6 @@ from sqlite3 import (
     register_converter,
 )
 
-from ._backfill import BackfillProgress, backfill
 from ._blocking import connect, create_database, drop_database
 from ._connection import LEGACY_TRANSACTION_CONTROL, Connection, Cursor
 from ._errors import (
@@ -44,6 +44,7 @@ from ._errors import (
     TransactionAborted,
     Warning,
 )
+from ._migrations.backfill import BackfillProgress, backfill
 from ._type_objects import BINARY, DATETIME, NUMBER, ROWID, STRING
 
 __version__ = "7.0.0"  # the major version is the number of the release
@@ -58,6 +59,12 @@ Binary = memoryview
 Date = datetime.date
 Time = datetime.time
 Timestamp = datetime.datetime
+
+# The paths that these modules had until Release 6. Pickles have them, and so do the tests of those releases.
+_MOVED = {f"_{name}": f"_protocol.{name}" for name in ("cluster", "http", "probes", "session", "spool", "statement")}
+_MOVED |= {f"_{name}": f"_migrations.{name}" for name in ("backfill", "definition", "migration")}
+for _old, _new in (_MOVED | {"_url": "_protocol.urls"}).items():
+    globals()[_old] = sys.modules[f"{__name__}.{_old}"] = sys.modules[f"{__name__}.{_new}"]
 
 __all__ = [
     "BINARY",

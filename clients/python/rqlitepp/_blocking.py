@@ -8,11 +8,11 @@ import threading
 import time
 from collections.abc import Callable
 
-from . import _url
-from ._cluster import Cluster, Patience
 from ._connection import LEGACY_TRANSACTION_CONTROL, Connection
 from ._errors import InterfaceError, OutcomeUnknown
-from ._http import (
+from ._protocol import urls
+from ._protocol.cluster import Cluster, Patience
+from ._protocol.http import (
     IDLE_SECONDS,
     PROBE_SECONDS,
     ConnectTimeout,
@@ -26,10 +26,10 @@ from ._http import (
     T,
     greeting_for,
 )
-from ._probes import Silence, note_response, silence_seconds
+from ._protocol.probes import Silence, note_response, silence_seconds
+from ._protocol.session import Session
+from ._protocol.socket import Broken, Silent, Socket
 from ._rows import Converters
-from ._session import Session
-from ._socket import Broken, Silent, Socket
 
 
 def connect(
@@ -51,7 +51,7 @@ def connect(
         detect_types: As in `sqlite3`.
         options: These override the options of the URL, such as `statement_timeout`.
     """
-    settings = _url.parse(url, options)
+    settings = urls.parse(url, options)
     transport, session = BlockingTransport(settings), Session(settings)
     return Connection(transport, session, isolation_level, autocommit, converters or {}, detect_types)
 
@@ -60,7 +60,7 @@ def create_database(url: str, **options: object) -> None:
     """Creates the database of the URL, unless it exists. The user needs the permission `databases`.
     With edition=2, which also needs `query` and `execute`, a database without any table gets that edition, because an
     earlier call may have been interrupted. Any other database keeps its edition, and a mismatch is an error."""
-    settings = _url.parse(url, options)
+    settings = urls.parse(url, options)
     _manage("PUT", settings)
     if settings.edition == 2:
         session = Session(dataclasses.replace(settings, edition=None))
@@ -73,10 +73,10 @@ def create_database(url: str, **options: object) -> None:
 
 def drop_database(url: str, **options: object) -> None:
     """Deletes the database of the URL and all of its data. The user needs the permission `databases`."""
-    _manage("DELETE", _url.parse(url, options))
+    _manage("DELETE", urls.parse(url, options))
 
 
-def _manage(method: str, settings: _url.Settings) -> None:
+def _manage(method: str, settings: urls.Settings) -> None:
     if not settings.database:
         raise InterfaceError("the URL names no database")
     cluster = Cluster(dataclasses.replace(settings, database=""))
@@ -93,7 +93,7 @@ def _manage(method: str, settings: _url.Settings) -> None:
 class BlockingTransport:
     """Keeps one connection, to the node that it used last."""
 
-    def __init__(self, settings: _url.Settings) -> None:
+    def __init__(self, settings: urls.Settings) -> None:
         self._settings = settings
         self._lock = threading.RLock()  # a generator of parameters may use the connection
         self._idle: Socket | None = None  # only between two exchanges, so an unfinished one is never continued

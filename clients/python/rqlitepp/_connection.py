@@ -10,16 +10,17 @@ from collections.abc import Callable, Iterable, Iterator, Sized
 from types import TracebackType
 from typing import Any, Protocol, Self, cast
 
-from . import _errors, _insert_id
-from ._cluster import Patience
-from ._definition import folded
+from . import _errors
 from ._errors import Error, ProgrammingError
-from ._http import Steps, T
-from ._read_committed import MODE as READ_COMMITTED
-from ._reply import Reply, Row
+from ._migrations.definition import folded
+from ._protocol import insert_id
+from ._protocol.cluster import Patience
+from ._protocol.http import Steps, T
+from ._protocol.read_committed import MODE as READ_COMMITTED
+from ._protocol.reply import Reply, Row
+from ._protocol.session import Session
+from ._protocol.statement import Parameters, Statement, examine, split
 from ._rows import Converter, Converters, RowFactory, built, column_converters, column_names, converted
-from ._session import Session
-from ._statement import Parameters, Statement, examine, split
 
 LEGACY_TRANSACTION_CONTROL = -1
 _MODES = ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT", READ_COMMITTED)
@@ -241,8 +242,8 @@ class BaseCursor:
         if not self._insert or not self._insert.lacks_insert_id:
             return self._insert.read_insert_id() if self._insert else None
         if not self._connection._session.settings.defer_rowid_error and self._may_generate_key():
-            _insert_id.refuse()
-        return cast(int, _insert_id.UnassignedRowid())
+            insert_id.refuse()
+        return cast(int, insert_id.UnassignedRowid())
 
     def _may_generate_key(self) -> bool:
         """With asyncio, an attribute cannot ask the server."""
@@ -384,10 +385,10 @@ class Cursor(BaseCursor):
         return self._presented(next(self._rows))
 
     def _may_generate_key(self) -> bool:
-        connection, (table, columns) = self.connection, _insert_id.target_of(self._insert_sql)
+        connection, (table, columns) = self.connection, insert_id.target_of(self._insert_sql)
         if (table, columns) not in connection._inserts_with_keys:
             connection._check_open()
-            reply = connection._run(connection._session.run(_insert_id.ROWID_COLUMN, [table]))
+            reply = connection._run(connection._session.run(insert_id.ROWID_COLUMN, [table]))
             if not reply or any(folded(name) not in columns for (name,) in reply.rows()):
                 return True
             connection._inserts_with_keys.add((table, columns))

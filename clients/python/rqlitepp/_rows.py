@@ -7,7 +7,7 @@ import sqlite3
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from ._reply import Reply, Row
+from ._protocol.reply import Reply, Row
 
 Converter = Callable[[Any], Any]
 Converters = Mapping[str, Converter]  # by the first word of a column's declared type, in lower case

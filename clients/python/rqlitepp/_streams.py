@@ -8,7 +8,7 @@ import ssl
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from ._http import (
+from ._protocol.http import (
     IDLE_SECONDS,
     PROBE_SECONDS,
     ConnectTimeout,
@@ -21,9 +21,9 @@ from ._http import (
     Steps,
     greeting_for,
 )
-from ._probes import Silence, is_address, note_response, silence_seconds
-from ._socket import check_acknowledgments, enable_keepalive
-from ._url import Node, Settings
+from ._protocol.probes import Silence, is_address, note_response, silence_seconds
+from ._protocol.socket import check_acknowledgments, enable_keepalive
+from ._protocol.urls import Node, Settings
 
 T = TypeVar("T")
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]

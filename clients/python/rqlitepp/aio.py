@@ -18,14 +18,14 @@ from collections.abc import Awaitable, Callable, Iterable
 from types import TracebackType
 from typing import Any, Self
 
-from . import _url
-from ._cluster import Patience
 from ._connection import LEGACY_TRANSACTION_CONTROL, BaseConnection, BaseCursor
 from ._errors import Error, OutcomeUnknown
-from ._http import Steps, T
+from ._protocol import urls
+from ._protocol.cluster import Patience
+from ._protocol.http import Steps, T
+from ._protocol.session import Session
+from ._protocol.statement import Parameters
 from ._rows import Converters
-from ._session import Session
-from ._statement import Parameters
 from ._streams import StreamTransport
 
 
@@ -39,7 +39,7 @@ async def connect(
     **options: object,
 ) -> "Connection":
     """Takes the arguments of rqlitepp.connect()."""
-    session = Session(_url.parse(url, options))
+    session = Session(urls.parse(url, options))
     connection = Connection(session, isolation_level, autocommit, converters or {}, detect_types)
     connection._transport = StreamTransport(session.settings)
     try:

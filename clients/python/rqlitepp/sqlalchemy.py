@@ -17,9 +17,10 @@ from sqlalchemy.util import await_only
 
 import rqlitepp
 
-from . import _compatibility, _foreign_keys, _insert_id, _read_committed, _url
-from ._http import Steps, T
-from ._session import Session
+from ._postgresql.compatibility import OPTION, is_postgresql
+from ._protocol import foreign_keys, insert_id, read_committed, urls
+from ._protocol.http import Steps, T
+from ._protocol.session import Session
 from ._sqlalchemy import plain, values, writes
 from ._sqlalchemy.ddl import RqliteDDLCompiler, TypeCompiler
 from ._streams import StreamTransport
@@ -29,11 +30,11 @@ _Connection: TypeAlias = rqlitepp.Connection | Any
 _Cursor: TypeAlias = rqlitepp.Cursor | Any
 
 with contextlib.suppress(ImportError):  # Alembic is optional, and the application may import it later
-    importlib.import_module("rqlitepp._alembic")
+    importlib.import_module("rqlitepp._alembic.impl")
 
 
 class _ExecutionContext(SQLiteExecutionContext):
-    _wanted: _insert_id.WantedRowid | None = None  # it lives as long as the result does
+    _wanted: insert_id.WantedRowid | None = None  # it lives as long as the result does
     _key_rows: Any = None
 
     def create_server_side_cursor(self) -> Any:
@@ -48,7 +49,7 @@ class _ExecutionContext(SQLiteExecutionContext):
         if key is None or self.compiled_parameters[0].get(key.key) is not None:
             return None
         if self.dialect.is_async:
-            _insert_id.refuse()
+            insert_id.refuse()
         if not self._wanted and self.cursor.rowcount:
             self._wanted = self.cursor.connection._session.want_rowid()
         return self._wanted.value if self._wanted else None
@@ -104,7 +105,7 @@ class Dialect(SQLiteDialect):
 
     def __init__(self, compatibility: str | None = None, **options: Any) -> None:
         if compatibility is not None:
-            self.means_postgresql = _compatibility.is_postgresql(compatibility)
+            self.means_postgresql = is_postgresql(compatibility)
         super().__init__(**options)
         if self.means_postgresql:
             self.statement_compiler, self.colspecs = writes.Compiler, values.COLSPECS
@@ -118,7 +119,7 @@ class Dialect(SQLiteDialect):
     @classmethod
     def get_dialect_cls(cls, url: URL) -> type["Dialect"]:
         """The class carries the option, because Alembic's offline mode shows the URL to no instance."""
-        if _compatibility.is_postgresql(url.query.get(_compatibility.OPTION)):
+        if is_postgresql(url.query.get(OPTION)):
             return _CompatibleDialect
         return cls
 
@@ -128,36 +129,36 @@ class Dialect(SQLiteDialect):
 
     @classmethod
     def engine_created(cls, engine: Engine) -> None:
-        shared = _foreign_keys.Pool()
+        shared = foreign_keys.Pool()
         event.listen(engine, "checkout", lambda taken, *_: setattr(taken._session.foreign_keys, "pool", shared))
         event.listen(engine, "checkin", _on_checkin)
 
     def create_connect_args(self, url: URL) -> tuple[list[str], dict[str, Any]]:
         options = dict(url.query)
         options.pop("host", None)
-        options.pop(_compatibility.OPTION, None)
-        first = [str(_url.Node(url.host, url.port or 4001))] if url.host else []
+        options.pop(OPTION, None)
+        first = [str(urls.Node(url.host, url.port or 4001))] if url.host else []
         hosts = ",".join([*first, *url.normalized_query.get("host", ())]) or "localhost"
-        address = _url.join(hosts, url.database, url.username, url.password, options.pop("tls", False))
+        address = urls.join(hosts, url.database, url.username, url.password, options.pop("tls", False))
         level = (self._on_connect_isolation_level or "").upper().replace("_", " ")
-        if self.means_postgresql or level == _read_committed.MODE:
+        if self.means_postgresql or level == read_committed.MODE:
             options.setdefault("foreign_keys", "on")  # also for connections at another level
         return [address], {"autocommit": False, **options}
 
     def connect(self, *arguments: Any, **options: Any) -> Any:
         if str(options.get("edition")) == "2" and options.get("transaction_mode") is None:
-            options["transaction_mode"] = _read_committed.MODE
+            options["transaction_mode"] = read_committed.MODE
         connection = super().connect(*arguments, **options)
         # A concurrent transaction has no lastrowid, and with asyncio a result cannot ask for it later.
         self.favor_returning_over_lastrowid = self.is_async and connection.isolation_level == "CONCURRENT"
         self._serializable_mode = (
-            "" if connection.isolation_level == _read_committed.MODE else connection.isolation_level
+            "" if connection.isolation_level == read_committed.MODE else connection.isolation_level
         )
         return connection
 
     def initialize(self, connection: Any) -> None:
         super().initialize(connection)
-        self.is_read_committed = self.default_isolation_level == _read_committed.MODE
+        self.is_read_committed = self.default_isolation_level == read_committed.MODE
         if self.is_read_committed:
             self._warn_about_reused_ids(connection.connection.dbapi_connection)
 
@@ -165,28 +166,28 @@ class Dialect(SQLiteDialect):
         if self._has_checked_ids:
             return
         was_in_transaction = connection.in_transaction
-        tables = [name for (name,) in connection.execute(_read_committed.TABLES_THAT_REUSE_IDS)]
+        tables = [name for (name,) in connection.execute(read_committed.TABLES_THAT_REUSE_IDS)]
         if not was_in_transaction:
             connection.rollback()
         self._has_checked_ids = True
         if tables:
-            warnings.warn(_read_committed.reuse_warning(tables), stacklevel=1)
+            warnings.warn(read_committed.reuse_warning(tables), stacklevel=1)
 
     def _get_server_version_info(self, connection: Any) -> tuple[int, ...]:
         return tuple(map(int, connection.exec_driver_sql("SELECT sqlite_version()").scalar().split(".")))
 
     def get_isolation_level_values(self, dbapi_connection: _Connection) -> list[Any]:
-        return ["SERIALIZABLE", _read_committed.MODE, "AUTOCOMMIT"]
+        return ["SERIALIZABLE", read_committed.MODE, "AUTOCOMMIT"]
 
     def get_isolation_level(self, dbapi_connection: _Connection) -> Any:
-        return _read_committed.MODE if dbapi_connection.isolation_level == _read_committed.MODE else "SERIALIZABLE"
+        return read_committed.MODE if dbapi_connection.isolation_level == read_committed.MODE else "SERIALIZABLE"
 
     def set_isolation_level(self, dbapi_connection: _Connection, level: str | None) -> None:
         dbapi_connection.autocommit = level == "AUTOCOMMIT"
-        if level == _read_committed.MODE:
+        if level == read_committed.MODE:
             dbapi_connection.isolation_level = level
             self._warn_about_reused_ids(dbapi_connection)
-        elif level == "SERIALIZABLE" and dbapi_connection.isolation_level == _read_committed.MODE:
+        elif level == "SERIALIZABLE" and dbapi_connection.isolation_level == read_committed.MODE:
             dbapi_connection.isolation_level = self._serializable_mode
 
     def reset_isolation_level(self, dbapi_connection: _Connection) -> None:
@@ -238,7 +239,7 @@ class _AsyncConnection(rqlitepp.Connection):
 
 
 def _connect_async(url: str, *, isolation_level: str = "", autocommit: int, **options: object) -> rqlitepp.Connection:
-    settings = _url.parse(url, options)
+    settings = urls.parse(url, options)
     transport = _GreenletTransport(StreamTransport(settings))
     return _AsyncConnection(transport, Session(settings), isolation_level, autocommit, {})
 

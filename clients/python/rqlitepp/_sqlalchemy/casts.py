@@ -4,7 +4,7 @@ from typing import Any
 
 from sqlalchemy import types
 
-from .._compatibility import ROUND_DECIMAL, ROUND_FLOAT, refusal
+from .._postgresql.compatibility import ROUND_DECIMAL, ROUND_FLOAT, refusal
 from . import kinds
 from .values import BOOLEANS, UUID_PATTERN, quote
 

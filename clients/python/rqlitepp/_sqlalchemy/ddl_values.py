@@ -12,9 +12,9 @@ from typing import Any
 from sqlalchemy.dialects.postgresql.base import PGDialect
 from sqlalchemy.exc import CompileError
 
-from .._compatibility import ROUND_DECIMAL
-from .._definition import normalized, unparenthesized
 from .._errors import DataError
+from .._migrations.definition import normalized, unparenthesized
+from .._postgresql.compatibility import ROUND_DECIMAL
 from . import casts
 from .kinds import ADDRESSES, refuse
 from .values import encode, quote

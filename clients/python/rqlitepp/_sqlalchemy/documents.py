@@ -3,21 +3,21 @@
 import json
 from typing import Any
 
-from .. import _jsonb
+from .._postgresql import jsonb
 from . import casts, kinds
 from .values import quote
 
-item = _jsonb.item
+item = jsonb.item
 
 
 def at_path(sql: str, keys: Any) -> str:
     if not isinstance(keys, list | tuple):
         kinds.refuse("a JSON path in a string", "use a tuple")
-    return _jsonb.at_path(sql, list(map(str, keys)))
+    return jsonb.at_path(sql, list(map(str, keys)))
 
 
 def as_text(sql: str) -> str:
-    return _jsonb.as_text(sql, casts.unsupported("a JSON object or array as text"))
+    return jsonb.as_text(sql, casts.unsupported("a JSON object or array as text"))
 
 
 def from_sql(sql: str, kind: str) -> str:
@@ -30,15 +30,15 @@ def from_sql(sql: str, kind: str) -> str:
 
 
 def equals(sql: str, text: str) -> str:
-    return _jsonb.strict(sql, _jsonb.matches(sql, json.loads(str(text)), quote, exactly=True))
+    return jsonb.strict(sql, jsonb.matches(sql, json.loads(str(text)), quote, exactly=True))
 
 
 def contains(sql: str, text: str) -> str:
-    return _jsonb.strict(sql, _jsonb.contains(sql, json.loads(str(text)), quote))
+    return jsonb.strict(sql, jsonb.contains(sql, json.loads(str(text)), quote))
 
 
 def has_key(sql: str, key: str) -> str:
-    return _jsonb.strict(sql, _jsonb.has_key(sql, str(key), quote))
+    return jsonb.strict(sql, jsonb.has_key(sql, str(key), quote))
 
 
 def has_keys(conjunction: str, sql: str, keys: Any) -> str:
@@ -51,5 +51,5 @@ def merge(sql: str, text: str) -> str:
     value, construct = json.loads(text), "|| on JSON values other than objects"
     if not isinstance(value, dict):
         kinds.refuse(construct)
-    changes = "".join(f", {_jsonb.path(key)}, json({quote(json.dumps(part))})" for key, part in value.items())
+    changes = "".join(f", {jsonb.path(key)}, json({quote(json.dumps(part))})" for key, part in value.items())
     return f"iif(json_type({sql}) != 'object', {casts.unsupported(construct)}, json_set({sql}{changes}))"

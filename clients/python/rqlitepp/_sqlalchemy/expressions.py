@@ -8,7 +8,7 @@ from typing import Any
 import sqlalchemy as sa
 from sqlalchemy.sql import operators
 
-from .._compatibility import like_as_glob
+from .._postgresql.compatibility import like_as_glob
 from . import analysis, casts, documents, kinds, patterns, signatures, values
 from .analysis import kind_of, unwrap
 from .parameters import ParameterCompiler

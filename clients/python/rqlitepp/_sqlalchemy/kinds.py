@@ -12,7 +12,7 @@ from sqlalchemy import exc, types
 from sqlalchemy.dialects import postgresql
 from sqlalchemy.dialects.sqlite.base import SQLiteDialect
 
-from .._compatibility import refusal
+from .._postgresql.compatibility import refusal
 
 NUMBERS = ("float", "numeric", "integer")
 TIMESTAMPS = ("timestamptz", "timestamp")

@@ -2,7 +2,7 @@
 
 import re
 
-from .._compatibility import BRACKETS, as_re2
+from .._postgresql.compatibility import BRACKETS, as_re2
 from .casts import fail
 from .kinds import refuse
 from .values import quote

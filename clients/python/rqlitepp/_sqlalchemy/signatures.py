@@ -20,7 +20,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from .._compatibility import ROUND_DECIMAL, ROUND_FLOAT
+from .._postgresql.compatibility import ROUND_DECIMAL, ROUND_FLOAT
 from . import documents, kinds, patterns, times
 from .casts import fail, unsupported
 from .times import DAY, NOW

@@ -7,8 +7,8 @@ from django.db import DEFAULT_DB_ALIAS, Error, connections, transaction
 
 import rqlitepp
 
-from .._cluster import Patience
-from .._http import T
+from .._protocol.cluster import Patience
+from .._protocol.http import T
 
 
 def run_transaction(function: Callable[[], T], using: str = DEFAULT_DB_ALIAS) -> T:

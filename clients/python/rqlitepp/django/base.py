@@ -17,8 +17,10 @@ from django.utils.dateparse import parse_date, parse_datetime, parse_time
 
 import rqlitepp
 
-from .. import _compatibility, _migration, _read_committed, _url
-from .._statement import Parameters
+from .._migrations import migration
+from .._postgresql import compatibility
+from .._protocol import read_committed, urls
+from .._protocol.statement import Parameters
 from .creation import DatabaseCreation
 from .operations import DatabaseOperations
 from .pg_operations import PostgreSQLOperations
@@ -60,7 +62,7 @@ class PostgreSQLCursor(Cursor):
         except rqlitepp.OperationalError as error:
             if (message := str(error).removeprefix("raised: ")) == str(error):
                 raise
-            is_refusal = message.endswith(_compatibility.refusal(""))
+            is_refusal = message.endswith(compatibility.refusal(""))
             raise (rqlitepp.NotSupportedError if is_refusal else rqlitepp.DataError)(message) from error
 
 
@@ -83,7 +85,7 @@ class DatabaseFeatures(features.DatabaseFeatures):
     @property
     def has_select_for_update(self) -> bool:  # type: ignore[override]
         """With it, Django refuses the clause outside of atomic(), which the other modes allow (compiler.py)."""
-        return _mode_of(self.connection.settings_dict) == _read_committed.MODE
+        return _mode_of(self.connection.settings_dict) == read_committed.MODE
 
     has_select_for_update_of = has_select_for_update_skip_locked = has_select_for_no_key_update = has_select_for_update
 
@@ -94,7 +96,7 @@ class DatabaseFeatures(features.DatabaseFeatures):
             return False
         self.connection.ensure_connection()
         with self.connection.wrap_database_errors:
-            return _migration.query(self.connection.connection, "PRAGMA row_locks") == [(1,)]
+            return migration.query(self.connection.connection, "PRAGMA row_locks") == [(1,)]
 
 
 class PostgreSQLFeatures(DatabaseFeatures):
@@ -112,18 +114,18 @@ class DatabaseValidation(BaseDatabaseValidation):
     connection: "DatabaseWrapper"
 
     def check(self, **options: Any) -> list[checks.CheckMessage]:
-        if _mode_of(self.connection.settings_dict) != _read_committed.MODE:
+        if _mode_of(self.connection.settings_dict) != read_committed.MODE:
             return []
         generated = {model._meta.db_table for model in apps.get_models(True) if model._meta.auto_field}
         with self.connection.cursor() as cursor:
-            cursor.execute(_read_committed.TABLES_THAT_REUSE_IDS)
+            cursor.execute(read_committed.TABLES_THAT_REUSE_IDS)
             tables = [name for (name,) in cursor.fetchall() if name in generated]
-        return [checks.Warning(_read_committed.reuse_warning(tables), id="rqlitepp.W001")] if tables else []
+        return [checks.Warning(read_committed.reuse_warning(tables), id="rqlitepp.W001")] if tables else []
 
 
 def _mode_of(settings: Mapping[str, Any]) -> str | None:
     mode = settings["OPTIONS"].get("transaction_mode")
-    default = _read_committed.MODE if str(settings["OPTIONS"].get("edition")) == "2" else None
+    default = read_committed.MODE if str(settings["OPTIONS"].get("edition")) == "2" else None
     return default if mode is None else str(mode).upper().replace("_", " ")
 
 
@@ -138,7 +140,7 @@ class DatabaseClient(BaseDatabaseClient):
     @classmethod
     def settings_to_cmd_args_env(cls, settings: dict[str, Any], more: list[str]) -> tuple[list[str], dict[str, str]]:
         options = settings["OPTIONS"]
-        parsed = _url.parse(url_of(settings), {})
+        parsed = urls.parse(url_of(settings), {})
         first, *others = parsed.nodes
         flags = {
             "-H": first.host,
@@ -159,7 +161,7 @@ def url_of(settings: Mapping[str, Any]) -> str:
     if port := settings["PORT"]:
         hosts = [host if re.search(r":\d+$", host) else f"{host}:{port}" for host in hosts]
     name = os.fspath(settings["NAME"] or "")
-    return _url.join(
+    return urls.join(
         ",".join(hosts), name, settings["USER"], settings["PASSWORD"], settings["OPTIONS"].get("tls", False)
     )
 
@@ -174,14 +176,14 @@ class DatabaseWrapper(base.DatabaseWrapper):
     introspection_class = DatabaseIntrospection
     ops_class = DatabaseOperations
     validation_class = DatabaseValidation
-    transaction_modes = frozenset(["DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT", _read_committed.MODE])
+    transaction_modes = frozenset(["DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT", read_committed.MODE])
     transaction_mode: str | None
     connection: rqlitepp.Connection  # None until Django connects
     _cursor_class = Cursor
 
     def __init__(self, settings_dict: dict[str, Any], *arguments: Any, **options: Any) -> None:
         try:
-            means_postgresql = _compatibility.is_postgresql(settings_dict.get("OPTIONS", {}).get(_compatibility.OPTION))
+            means_postgresql = compatibility.is_postgresql(settings_dict.get("OPTIONS", {}).get(compatibility.OPTION))
         except rqlitepp.InterfaceError as error:
             raise ImproperlyConfigured(str(error)) from None
         if means_postgresql:
@@ -195,7 +197,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         if mode is not None and mode not in self.transaction_modes:
             raise ImproperlyConfigured("transaction_mode must be one of " + ", ".join(sorted(self.transaction_modes)))
         self.transaction_mode = mode
-        for name in ("transaction_mode", _compatibility.OPTION, "tls", "init_command"):
+        for name in ("transaction_mode", compatibility.OPTION, "tls", "init_command"):
             options.pop(name, None)
         return {"url": url_of(self.settings_dict), "foreign_keys": True, **options}
 
@@ -210,7 +212,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     def _set_autocommit(self, autocommit: bool) -> None:
         super()._set_autocommit(autocommit)
-        if not autocommit and self.transaction_mode == _read_committed.MODE:
+        if not autocommit and self.transaction_mode == read_committed.MODE:
             self.connection.isolation_level = self.transaction_mode
 
     def is_in_memory_db(self) -> bool:
@@ -226,7 +228,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     def failover_timeout(self) -> float:
         timeout = self.settings_dict["OPTIONS"].get("failover_timeout")
-        return _url.parse("rqlite://localhost", {"failover_timeout": timeout}).failover_timeout
+        return urls.parse("rqlite://localhost", {"failover_timeout": timeout}).failover_timeout
 
     @contextlib.contextmanager
     def immediate_transactions(self) -> Iterator[None]:

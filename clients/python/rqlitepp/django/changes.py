@@ -8,7 +8,7 @@ Meta.constraints and Meta.indexes: those belong to no field.
 import re
 from collections.abc import Collection
 
-from .._definition import Column, Constraint, Index, Table
+from .._migrations.definition import Column, Constraint, Index, Table
 
 _GENERATED_NAME = re.compile(r".*_[0-9A-F]{8}(_LIKE|_UNIQ)?_*")
 

@@ -11,9 +11,9 @@ from django.db.backends.base.creation import BaseDatabaseCreation
 
 import rqlitepp
 
-from .. import _url
-from .._cluster import Unavailable
-from .._migration import execute, query
+from .._migrations.migration import execute, query
+from .._protocol import urls
+from .._protocol.cluster import Unavailable
 
 if TYPE_CHECKING:
     from .base import DatabaseWrapper
@@ -66,7 +66,7 @@ class DatabaseCreation(BaseDatabaseCreation):
     def _wanted_rules(self) -> dict[str, Any]:
         """The tests may run without the application's database, or try another edition before it gets that."""
         settings = self.connection.settings_dict
-        edition = _url.parse("rqlite://localhost", {"edition": settings["OPTIONS"].get("edition")}).edition
+        edition = urls.parse("rqlite://localhost", {"edition": settings["OPTIONS"].get("edition")}).edition
         try:
             rules = _rules_of(self._parameters(settings["NAME"])) or {}
         except Unavailable:

@@ -9,7 +9,7 @@ from typing import Any
 from django.db import DataError, models
 from django.db.models import functions
 
-from .._compatibility import ROUND_DECIMAL, ROUND_FLOAT
+from .._postgresql.compatibility import ROUND_DECIMAL, ROUND_FLOAT
 from .pg_types import (
     FIELDS,
     NUMBERS,

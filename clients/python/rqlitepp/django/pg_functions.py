@@ -6,7 +6,7 @@ from typing import Any
 from django.db import models
 from django.db.models import functions
 
-from .._compatibility import ROUND_DECIMAL
+from .._postgresql.compatibility import ROUND_DECIMAL
 from .._time_zones import offset_template
 from .pg_casts import HALF_TO_EVEN, TIMESTAMP, coerced, converted
 from .pg_types import NUMBERS, TIMESTAMPS, declared_type, function_name, refuse, scale_of, type_of, unwrapped

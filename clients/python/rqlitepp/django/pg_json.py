@@ -9,7 +9,7 @@ from django.core.exceptions import EmptyResultSet
 from django.db import models
 from django.db.models.fields.json import KeyTextTransform, KeyTransform
 
-from .. import _jsonb
+from .._postgresql import jsonb
 from .pg_casts import coerced, converted
 from .pg_types import TIMESTAMPS, refuse, refused, type_of
 from .templates import Sql, fill, joined
@@ -22,7 +22,7 @@ RANK = (
 _IS_CONTAINER = "json_type({a}) IN ('array', 'object')"
 _SCALAR = "ifnull({a} ->> '$', 0)"
 SORTABLE = f"iif({_IS_CONTAINER}, {refused('comparing or ordering JSON arrays and objects')}, {_SCALAR})"
-_TEXT = _jsonb.as_text("{a}", "{otherwise}")
+_TEXT = jsonb.as_text("{a}", "{otherwise}")
 _WORDS = (
     "(SELECT group_concat(concat(iif(typeof(key) = 'text', json_quote(key), ''), ',', "
     "iif(type IN ('array', 'object'), '', iif(type = 'text', json_quote(atom), rq_json -> fullkey)))) "
@@ -35,9 +35,9 @@ def _document(compiler: Any, node: Any) -> Sql:
     if not isinstance(node, KeyTransform):
         return converted(compiler, node, "jsonb")
     sql, parameters, keys = node.preprocess_lhs(compiler, compiler.connection)
-    template = _jsonb.at_path("{a}", keys)
+    template = jsonb.at_path("{a}", keys)
     if len(keys) == 1 and re.fullmatch(r"-?[0-9]+", keys[0]):  # PostgreSQL takes a scalar for an array with one element
-        template = _jsonb.item(f"iif({_IS_CONTAINER}, {{a}}, '[' || {{a}} || ']')", int(keys[0]))
+        template = jsonb.item(f"iif({_IS_CONTAINER}, {{a}}, '[' || {{a}} || ']')", int(keys[0]))
     return fill(template, a=(sql, parameters))
 
 
@@ -101,24 +101,24 @@ def lookup(compiler: Any, node: Any) -> Sql:
         arguments[label := f"p{len(arguments)}"] = "%s", [text]
         return f"{{{label}}}"
 
-    template = _jsonb.strict("{a}", _test(compiler, name, value, parameter))
+    template = jsonb.strict("{a}", _test(compiler, name, value, parameter))
     return fill(template, **arguments)
 
 
-def _test(compiler: Any, name: str, value: Any, string: _jsonb.String) -> str:
+def _test(compiler: Any, name: str, value: Any, string: jsonb.String) -> str:
     if name in ("exact", "in"):
         if not (values := [value] if name == "exact" else [one for one in value if one is not None]):
             raise EmptyResultSet
-        return " OR ".join(_jsonb.matches("{a}", one, string, exactly=True) for one in values)
+        return " OR ".join(jsonb.matches("{a}", one, string, exactly=True) for one in values)
     if name == "contains":
-        test = _jsonb.contains("{a}", value, string)
+        test = jsonb.contains("{a}", value, string)
         if not compiler.allows_subqueries and "(SELECT " in test:
             refuse("contains for an element of a JSON array in a constraint or an index")
         return test
     if name not in ("has_key", "has_keys", "has_any_keys"):
         refuse(f"the JSON lookup {name}")
     for_array = "" if compiler.allows_subqueries else refused("has_key for a JSON array in a constraint or an index")
-    tests = [_jsonb.has_key("{a}", str(one), string, for_array) for one in ([value] if name == "has_key" else value)]
+    tests = [jsonb.has_key("{a}", str(one), string, for_array) for one in ([value] if name == "has_key" else value)]
     return " AND ".join(["1", *tests]) if name == "has_keys" else " OR ".join(["0", *tests])
 
 

@@ -11,7 +11,7 @@ from django.db.models import expressions, lookups
 from django.db.models.fields.json import KeyTextTransform
 from django.db.models.sql.constants import LOUTER
 
-from .._compatibility import WORD_CHARACTERS, as_re2, like_as_glob
+from .._postgresql.compatibility import WORD_CHARACTERS, as_re2, like_as_glob
 from . import pg_json
 from .pg_casts import coerced, converted
 from .pg_types import FIELDS, TIMESTAMPS, Compiled, declared_type, overrides, refuse, type_of

@@ -10,7 +10,7 @@ from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 from django.db.backends.ddl_references import Columns
 from django.db.models.sql import Query
 
-from .._statement import _tokens
+from .._protocol.statement import _tokens
 from .pg_casts import Assigned, checked, holds_all_values
 from .pg_types import Compiled, check_field, field_type, refuse, refused
 from .schema import DatabaseSchemaEditor

@@ -12,7 +12,7 @@ from django.db import NotSupportedError, models
 from django.db.models import expressions, functions
 from django.db.models.sql import Query, compiler
 
-from .._compatibility import refusal
+from .._postgresql.compatibility import refusal
 from .templates import Sql
 
 NUMBERS, TIMESTAMPS = ("integer", "numeric", "float"), ("timestamp", "timestamptz")

@@ -6,12 +6,12 @@ autocommit mode, and sends BEGIN IMMEDIATE with the first other statement.
 
 from collections.abc import Callable, Sequence
 
-from ._cluster import Cluster, Patience, until_responded
-from ._errors import TransactionAborted, error_named
-from ._http import Lost, Steps
-from ._reply import Reply
-from ._statement import Statement, examine
-from ._transaction import Transaction
+from .._errors import TransactionAborted, error_named
+from .cluster import Cluster, Patience, until_responded
+from .http import Lost, Steps
+from .reply import Reply
+from .statement import Statement, examine
+from .transaction import Transaction
 
 FEATURE_VERSION = 17
 

@@ -6,8 +6,8 @@ error comes when the attribute is read if the rowid is the new row's key, and ot
 
 from typing import NoReturn
 
-from ._errors import NotSupportedError
-from ._statement import _tokens, _unquoted
+from .._errors import NotSupportedError
+from .statement import _tokens, _unquoted
 
 # The column that is another name for the rowid: a primary key that needs no index.
 ROWID_COLUMN = """SELECT name FROM pragma_table_info(?1)

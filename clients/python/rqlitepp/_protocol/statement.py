@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ._errors import ProgrammingError
+from .._errors import ProgrammingError
 
 Parameters = Sequence[Any] | Mapping[str, Any]
 

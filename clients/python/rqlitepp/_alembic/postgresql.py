@@ -14,17 +14,17 @@ from typing import TYPE_CHECKING, Any
 import sqlalchemy as sa
 from alembic.ddl.sqlite import SQLiteImpl
 
-from ._alembic_batch import altered, definition
-from ._definition import Column, Constraint, Table, folded, quoted, unparenthesized
-from ._errors import IntegrityError, OperationalError
-from ._migration import child_tables, has_child_rows, query, stored_table
-from ._rebuild import Rebuild
-from ._sqlalchemy import ddl
-from ._sqlalchemy.ddl_values import as_written, conversion, default_sql, kind_of
-from ._sqlalchemy.kinds import ADDRESSES, of_type, refuse
+from .._errors import IntegrityError, OperationalError
+from .._migrations.definition import Column, Constraint, Table, folded, quoted, unparenthesized
+from .._migrations.migration import child_tables, has_child_rows, query, stored_table
+from .._migrations.rebuild import Rebuild
+from .._sqlalchemy import ddl
+from .._sqlalchemy.ddl_values import as_written, conversion, default_sql, kind_of
+from .._sqlalchemy.kinds import ADDRESSES, of_type, refuse
+from .batch import altered, definition
 
 if TYPE_CHECKING:
-    from ._alembic import RqliteImpl as _Base
+    from .impl import RqliteImpl as _Base
 else:
     _Base = SQLiteImpl
 

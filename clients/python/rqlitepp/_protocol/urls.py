@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 from urllib.parse import parse_qsl, quote, unquote
 
-from ._errors import InterfaceError
-from ._tls import context_for
+from .._errors import InterfaceError
+from .tls import context_for
 
 _URL = re.compile(r"(rqlites?)://(?:([^/?#]*)@)?([^/?#@]+)(?:/([^/?#@]*)/?)?(?:\?([^#]*))?", re.IGNORECASE)
 _HOST = re.compile(r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?", re.ASCII)

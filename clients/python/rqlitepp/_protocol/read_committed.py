@@ -1,7 +1,7 @@
 """What the driver itself keeps of a READ COMMITTED transaction (docs/design/0033-waiting-transactions.md). Pure."""
 
-from ._errors import error_named
-from ._statement import Statement
+from .._errors import error_named
+from .statement import Statement
 
 MODE = "READ COMMITTED"
 

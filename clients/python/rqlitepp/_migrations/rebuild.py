@@ -11,11 +11,11 @@ import warnings
 import weakref
 from collections.abc import Callable, Iterator, Mapping
 
-from ._connection import Connection
-from ._definition import folded, names_in, normalized, quoted, without_qualifier
-from ._errors import Error, OperationalError
-from ._migration import execute, keeping_sequence, query, stored_table
-from ._statement import _TOKEN, _tokens, _unquoted
+from .._connection import Connection
+from .._errors import Error, OperationalError
+from .._protocol.statement import _TOKEN, _tokens, _unquoted
+from .definition import folded, names_in, normalized, quoted, without_qualifier
+from .migration import execute, keeping_sequence, query, stored_table
 
 _CREATES = re.compile(r"CREATE (?:UNIQUE )?(INDEX|TRIGGER) (IF NOT EXISTS )?")
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
-from ._errors import OperationalError
+from .._errors import OperationalError
 
 _ACTIONS_REFUSED = (
     "the statement was not executed, because it can run an ON DELETE or ON UPDATE action, and an earlier call has left "

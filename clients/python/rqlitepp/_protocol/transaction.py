@@ -4,10 +4,10 @@ import weakref
 from dataclasses import dataclass, field
 from typing import Any
 
-from ._insert_id import WantedRowid
-from ._read_committed import Savepoints
-from ._reply import Reply
-from ._statement import Statement
+from .insert_id import WantedRowid
+from .read_committed import Savepoints
+from .reply import Reply
+from .statement import Statement
 
 _RECORDED_BYTES_MAX = 16 << 20
 

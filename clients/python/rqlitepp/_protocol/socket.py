@@ -14,8 +14,8 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
-from ._http import Lost, Response, ResponseReader
-from ._url import Node
+from .http import Lost, Response, ResponseReader
+from .urls import Node
 
 T = TypeVar("T")
 _RECEIVED_BYTES_MAX = 1 << 16  # more than a record, so TLS never buffers what a poll would miss

@@ -9,8 +9,8 @@ from collections.abc import Generator, Mapping
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from ._spool import Spool
-from ._url import Node, Settings
+from .spool import Spool
+from .urls import Node, Settings
 
 CONNECT_SECONDS = 2.0
 SILENCE_SECONDS = 0.5  # of a request, after which the transport asks about it on another connection

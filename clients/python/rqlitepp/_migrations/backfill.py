@@ -6,13 +6,13 @@ import warnings
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
-from ._backfill_rules import ROWID, SCHEMA_QUERY, Schema, has_bare_or, plan
-from ._cluster import Patience
-from ._connection import Connection
-from ._definition import quoted
-from ._errors import Error, OutcomeUnknown, ProgrammingError
-from ._migration import execute, migration_timeout, query
-from ._statement import _tokens, _unquoted, examine
+from .._connection import Connection
+from .._errors import Error, OutcomeUnknown, ProgrammingError
+from .._protocol.cluster import Patience
+from .._protocol.statement import _tokens, _unquoted, examine
+from .backfill_rules import ROWID, SCHEMA_QUERY, Schema, has_bare_or, plan
+from .definition import quoted
+from .migration import execute, migration_timeout, query
 
 _BATCH_SECONDS = 0.05
 # The maximum limits the first batch that has work after a range in which no row matched.

@@ -1,6 +1,6 @@
 """One SQL session over POST /db/session, with the retries and replays of docs/design/0028-drivers.md.
 
-It does no I/O of its own (_http.py). Invariants:
+It does no I/O of its own (http.py). Invariants:
   1. A statement of a transaction is never sent twice with the same transaction ID, except COMMIT and an unclaimed one.
   2. A transaction is replayed only if its earlier copy can no longer commit.
   3. While `_aborted` is set, no statement reaches the server.
@@ -16,16 +16,16 @@ import weakref
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from . import _release5
-from ._cluster import Cluster, Patience, Stale, Unavailable, WrongEdition, until_responded, within
-from ._errors import Error, NotSupportedError, OperationalError, OutcomeUnknown, TransactionAborted, error_named
-from ._foreign_keys import ForeignKeys, check_for_actions, explained
-from ._http import Interrupted, Lost, Steps, Unclaimed
-from ._insert_id import WantedRowid
-from ._reply import Reply
-from ._statement import Parameters, Statement, examine
-from ._transaction import Transaction
-from ._url import Settings
+from .._errors import Error, NotSupportedError, OperationalError, OutcomeUnknown, TransactionAborted, error_named
+from . import release5
+from .cluster import Cluster, Patience, Stale, Unavailable, WrongEdition, until_responded, within
+from .foreign_keys import ForeignKeys, check_for_actions, explained
+from .http import Interrupted, Lost, Steps, Unclaimed
+from .insert_id import WantedRowid
+from .reply import Reply
+from .statement import Parameters, Statement, examine
+from .transaction import Transaction
+from .urls import Settings
 
 _CLEANUP_SECONDS, _CLEANUP_AFTER_CANCEL_SECONDS = 2.0, 0.25
 # The server can check a write for at least 300 s after it has issued the token.
@@ -154,7 +154,7 @@ class Session:
         if self._transaction is None and statement.verb in ("BEGIN", "SAVEPOINT"):
             self._begin([] if statement.verb == "SAVEPOINT" else None)
         if statement.locks and self._is_release_5():
-            elements = _release5.without_locking_clauses(statement, elements)
+            elements = release5.without_locking_clauses(statement, elements)
         if self._transaction:
             return (yield from self._execute_in(self._transaction, statement, elements, patience))
         if statement.foreign_keys:
@@ -164,11 +164,11 @@ class Session:
     def _is_release_5(self) -> bool:
         """A transaction keeps the protocol with which it began."""
         if self._transaction:
-            return isinstance(self._transaction, _release5.Release5Transaction)
-        return self._feature_version <= _release5.FEATURE_VERSION
+            return isinstance(self._transaction, release5.Release5Transaction)
+        return self._feature_version <= release5.FEATURE_VERSION
 
     def _begin(self, savepoints: list[str] | None) -> Transaction:
-        kind = _release5.Release5Transaction if self._is_release_5() else Transaction
+        kind = release5.Release5Transaction if self._is_release_5() else Transaction
         self._transaction = kind(self._token, self._token, savepoints, self._new_identity())
         return self._transaction
 
@@ -361,7 +361,7 @@ class Session:
         self, transaction: Transaction, statement: Statement, body: bytes, patience: Patience
     ) -> Steps[Reply]:
         """As in autocommit mode, a timeout fails only the query."""
-        if isinstance(transaction, _release5.Release5Transaction):
+        if isinstance(transaction, release5.Release5Transaction):
             try:
                 reply = yield from transaction.query_before_lock(
                     body, lambda text: self._send(text, patience, self._token), self._cluster, patience

@@ -4,7 +4,7 @@ import logging
 import ssl
 from pathlib import Path
 
-from ._errors import InterfaceError
+from .._errors import InterfaceError
 
 _loaded: dict[tuple[str | None, ...], tuple[object, ssl.SSLContext]] = {}
 _failures: dict[tuple[str | None, ...], str] = {}  # of the latest attempt to load them again

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from ._statement import _TOKEN, _unquoted
+from .._protocol.statement import _TOKEN, _unquoted
 
 # Its parameter is a table. A foreign key action is returned as the trigger that would do the same, and a full-text
 # table with external content as a view. 'stores' has the columns that keep an inserted integer distinct from all

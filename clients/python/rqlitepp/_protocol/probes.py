@@ -17,9 +17,9 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from ._http import IDLE_SECONDS, PROBE_SECONDS, SILENCE_SECONDS, Lost, Unclaimed, request_for
-from ._socket import Broken, Silent, Socket, addresses_of
-from ._url import Node, Settings
+from .http import IDLE_SECONDS, PROBE_SECONDS, SILENCE_SECONDS, Lost, Unclaimed, request_for
+from .socket import Broken, Silent, Socket, addresses_of
+from .urls import Node, Settings
 
 _NUMBERS_MAX = 200  # in one probe, for the sake of a proxy's buffers
 # While a member is silent, a proxy may keep giving it requests. A driver then hurries, as far as probes are fast.

@@ -18,15 +18,15 @@ from alembic.operations.batch import BatchOperationsImpl
 from alembic.runtime.migration import MigrationContext
 from alembic.util import CommandError
 
-from ._alembic_batch import BatchRebuild, altered, definition
-from ._alembic_postgresql import CompatibleImpl
-from ._compatibility import refusal
-from ._connection import Connection
-from ._definition import Table, folded, quoted
-from ._errors import Error
-from ._migration import MigrationTransaction, has_child_rows, query, stored_table
-from ._rebuild import drop_if_created_again
-from ._statement import Statement, _tokens, _unquoted, examine
+from .._connection import Connection
+from .._errors import Error
+from .._migrations.definition import Table, folded, quoted
+from .._migrations.migration import MigrationTransaction, has_child_rows, query, stored_table
+from .._migrations.rebuild import drop_if_created_again
+from .._postgresql.compatibility import refusal
+from .._protocol.statement import Statement, _tokens, _unquoted, examine
+from .batch import BatchRebuild, altered, definition
+from .postgresql import CompatibleImpl
 
 # A rebuild applies a whole batch at once, so a batch may name a column before it adds it.
 _ORDER = ("drop_index", "drop_constraint", "add_column", "alter_column", "add_constraint", "create_index")

@@ -5,11 +5,11 @@ import hashlib
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from ._connection import Connection
-from ._definition import Table, quoted
-from ._errors import Error, IntegrityError, OperationalError, TransactionAborted
-from ._reply import Reply, Row
-from ._statement import Parameters, Statement
+from .._connection import Connection
+from .._errors import Error, IntegrityError, OperationalError, TransactionAborted
+from .._protocol.reply import Reply, Row
+from .._protocol.statement import Parameters, Statement
+from .definition import Table, quoted
 
 _TIMEOUT_MILLISECONDS = 600_000
 _SETTINGS = ("FOREIGN_KEYS", "MIGRATION_TIMEOUT")

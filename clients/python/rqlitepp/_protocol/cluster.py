@@ -1,11 +1,11 @@
-"""Sends a request to some node of the list, until one has taken it. It never waits for I/O itself (_http.py)."""
+"""Sends a request to some node of the list, until one has taken it. It never waits for I/O itself (http.py)."""
 
 import ssl
 import time
 from collections.abc import Callable
 
-from ._errors import Error, OperationalError, error_named
-from ._http import (
+from .._errors import Error, OperationalError, error_named
+from .http import (
     CONNECT_SECONDS,
     PROBE_SECONDS,
     ConnectTimeout,
@@ -19,8 +19,8 @@ from ._http import (
     Unclaimed,
     request_for,
 )
-from ._probes import Choice, is_only_busy
-from ._url import Node, Settings
+from .probes import Choice, is_only_busy
+from .urls import Node, Settings
 
 _CHOICE_POLL_SECONDS = 0.01
 _CONNECT_SECONDS_MAX = 16.0

@@ -13,10 +13,10 @@ import sqlalchemy as sa
 from alembic.operations.batch import ApplyBatchImpl
 from alembic.util.sqla_compat import _copy
 
-from ._connection import Connection
-from ._definition import Column, Constraint, Table, folded, normalized, quoted
-from ._migration import query
-from ._rebuild import Rebuild
+from .._connection import Connection
+from .._migrations.definition import Column, Constraint, Table, folded, normalized, quoted
+from .._migrations.migration import query
+from .._migrations.rebuild import Rebuild
 
 _OPTIONS = {"sqlite_strict": ("STRICT", True), "sqlite_with_rowid": ("WITHOUT", False)}
 _PARENT_COLUMN = """

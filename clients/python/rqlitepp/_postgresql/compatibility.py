@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable
 from typing import NoReturn
 
-from ._errors import DataError, InterfaceError
+from .._errors import DataError, InterfaceError
 
 OPTION = "compatibility"
 

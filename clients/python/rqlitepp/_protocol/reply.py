@@ -7,8 +7,8 @@ import threading
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from ._http import Lost, Response
-from ._spool import SPOOLED, Spool
+from .http import Lost, Response
+from .spool import SPOOLED, Spool
 
 Row = tuple[Any, ...]
 _raw_decode = json.JSONDecoder().raw_decode

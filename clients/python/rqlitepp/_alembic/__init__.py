@@ -1,0 +1,1 @@
+"""What the Alembic integration adds to the SQLAlchemy dialect. Importing impl.py installs it."""

@@ -1,0 +1,1 @@
+"""Schema changes and backfills on a connection, independent of Django and Alembic."""
