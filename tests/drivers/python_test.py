@@ -15,6 +15,7 @@ import signal
 import sqlite3
 import sys
 import threading
+import zlib
 from pathlib import Path
 
 from fault_proxy import FaultProxy
@@ -24,6 +25,7 @@ sys.path += [str(HERE.parent / "cluster"), str(HERE.parents[1] / "clients/python
 import rqlitepp.aio  # noqa: E402
 from harness import Cluster, run_tests, wait_for  # noqa: E402
 from rqlitepp import _http, _probes, _statement, _url  # noqa: E402
+from rqlitepp._postgresql import casts  # noqa: E402
 
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
 VALUES = [None, 0, -(2**63), 2**63 - 1, 2**63, True, 1.0, -0.0, 1e22, 5e-324, 0.1 + 0.2, float("inf"), -float("inf")]
@@ -440,6 +442,11 @@ def test_the_examples_of_the_docstrings():
 def test_pickles_of_release_6_can_be_loaded():
     assert pickle.loads(b"crqlitepp._backfill\nBackfillProgress\n.") is rqlitepp.BackfillProgress
     assert issubclass(pickle.loads(b"crqlitepp._cluster\nUnavailable\n."), rqlitepp.OperationalError)
+
+
+def test_casts_keep_the_sql_that_indexes_have_stored():
+    tables = (sorted(table.items()) for table in (casts.DJANGO_CASTS, casts.SQLALCHEMY_CASTS))
+    assert [zlib.crc32(repr(table).encode()) for table in tables] == [822875717, 4017619731]
 
 
 if __name__ == "__main__":

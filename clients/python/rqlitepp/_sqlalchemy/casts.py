@@ -4,9 +4,10 @@ from typing import Any
 
 from sqlalchemy import types
 
-from .._postgresql.compatibility import ROUND_DECIMAL, ROUND_FLOAT, refusal
+from .._postgresql.casts import SQLALCHEMY_CASTS
+from .._postgresql.compatibility import ROUND_DECIMAL, refusal
 from . import kinds
-from .values import BOOLEANS, UUID_PATTERN, quote
+from .values import quote
 
 
 def fail(message: str) -> str:
@@ -38,63 +39,12 @@ def unrank(kind: str, sql: str) -> str:
     return f"CASE {sql} {' '.join(f'WHEN {n} THEN {quote(label)}' for n, label in enumerate(kind.labels))} END"
 
 
-def _parse(kind: str, pattern: str, result: str) -> str:
-    pattern = pattern.replace("{", "{{").replace("}", "}}")
-    error = fail(f"invalid input syntax for type {kind}")
-    return f"CASE WHEN {{0}} REGEXP '{pattern}' THEN {result} WHEN {{0}} IS NOT NULL THEN {error} END"
-
-
-_DECIMAL = r"^\s*[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?\s*$"
-_TRUE = ", ".join(quote(word) for word, value in BOOLEANS.items() if value)
-_NORMALIZED = "datetime_us(unixepoch_us({0}))"
-_WITHOUT_ZONE = _NORMALIZED.format(r"regexp_replace({0}, '(:[\d.]+) ?[-+][\d:]+$', '$1')")
-_TIMESTAMP_TEXT = f"rtrim(rtrim({_NORMALIZED}, '0'), '.')"
-_GROUPED_CASTS = {
-    ("integer", "numeric"): "{0}",
-    ("float", "numeric"): "{0}",
-    ("integer numeric unknown", "float"): "CAST({0} AS REAL)",
-    ("numeric", "integer"): f"CAST({ROUND_DECIMAL.format('{0}', 0)} AS INTEGER)",
-    ("float", "integer"): f"CAST({ROUND_FLOAT} AS INTEGER)",
-    ("boolean", "integer"): "{0}",
-    ("integer", "boolean"): "{0} != 0",
-    ("text jsonb unknown", "integer"): _parse("integer", r"^\s*[-+]?\d+\s*$", "CAST({0} AS INTEGER)"),
-    ("text jsonb unknown", "numeric"): _parse("numeric", _DECIMAL, "CAST({0} AS NUMERIC)"),
-    ("text jsonb", "float"): _parse("double precision", _DECIMAL, "CAST({0} AS REAL)"),
-    ("text jsonb unknown", "boolean"): _parse(
-        "boolean", f"(?i)^ *({'|'.join(BOOLEANS)}) *$", f"lower(trim({{0}})) IN ({_TRUE})"
-    ),
-    ("text unknown", "uuid"): _parse("uuid", UUID_PATTERN, "lower(replace(trim({0}, '{{}}'), '-', ''))"),
-    ("text unknown", "timestamptz"): _NORMALIZED,
-    ("text unknown", "timestamp"): _WITHOUT_ZONE,
-    ("text unknown", "date"): f"substr({_WITHOUT_ZONE}, 1, 10)",
-    ("text unknown", "json jsonb"): "CASE WHEN json({0}) IS NOT NULL THEN {0} END",
-    ("text unknown", "enum"): "{0}",
-    ("json jsonb", "json jsonb"): "{0}",
-    ("timestamp timestamptz", "timestamp timestamptz"): "{0}",
-    ("timestamp timestamptz", "date"): "substr({0}, 1, 10)",
-    ("timestamp timestamptz", "time"): f"substr({_NORMALIZED}, 12)",
-    ("date", "timestamp timestamptz"): _NORMALIZED,
-    ("elapsed", "interval"): "{0}",
-    ("integer date enum json unknown", "text"): "CAST({0} AS TEXT)",
-    ("boolean", "text"): "CASE {0} WHEN 1 THEN 'true' WHEN 0 THEN 'false' END",
-    ("uuid", "text"): "uuid_str({0})",
-    ("timestamp", "text"): _TIMESTAMP_TEXT,
-    ("timestamptz", "text"): _TIMESTAMP_TEXT + " || '+00'",
-}
-_CASTS = {
-    (source, target): template
-    for (sources, targets), template in _GROUPED_CASTS.items()
-    for source in sources.split()
-    for target in targets.split()
-}
-
-
 def convert(sql: str, source: str, target: str) -> str:
     source = "text" if source == "literal" else source
-    template = "{0}" if source == target or sql == "NULL" else _CASTS.get((source, target))
+    template = "{a}" if source == target or sql == "NULL" else SQLALCHEMY_CASTS.get((source, target))
     if template is None:
         kinds.refuse(f"a cast from {source} to {target}")
-    return sql if template == "{0}" else f"({template.format(sql)})"
+    return sql if template == "{a}" else f"({template.format(a=sql)})"
 
 
 def restrict(sql: str, type_: Any) -> str:
@@ -118,4 +68,4 @@ def is_unchanged(source: str, target: str) -> bool:
     source = "text" if source == "literal" else source
     if source in (target, "unknown") or target == "unknown" or (source in kinds.NUMBERS and target == "float"):
         return True
-    return _CASTS.get((source, target)) == "{0}"
+    return SQLALCHEMY_CASTS.get((source, target)) == "{a}"

@@ -16,15 +16,11 @@ from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.dialects.sqlite.base import SQLiteDialect
 
 from .._errors import DataError
+from .._postgresql.casts import BOOLEANS, UUID_PATTERN
 from . import kinds
 
 Processor = Callable[[Any], Any]
 
-BOOLEANS = {
-    **dict.fromkeys(("t", "tr", "tru", "true", "y", "ye", "yes", "on", "1"), 1),
-    **dict.fromkeys(("f", "fa", "fal", "fals", "false", "n", "no", "of", "off", "0"), 0),
-}
-UUID_PATTERN = r"(?i)^(?:(?:[0-9a-f]{4}-?){7}[0-9a-f]{4}|\{(?:[0-9a-f]{4}-?){7}[0-9a-f]{4}\})$"
 _EPOCH = datetime.fromisoformat("1970-01-01")
 _CLOCK = r"(?<!\S)([-+]?)(\d+):([0-5]\d)(?::([0-5]\d(?:\.\d+)?))?$"
 _QUANTITY = r"\s*([-+]?\d+(?:\.\d+)?)\s*(week|day|hour|minute|second|millisecond|microsecond)s?\s*"

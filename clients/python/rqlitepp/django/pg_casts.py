@@ -9,7 +9,8 @@ from typing import Any
 from django.db import DataError, models
 from django.db.models import functions
 
-from .._postgresql.compatibility import ROUND_DECIMAL, ROUND_FLOAT
+from .._postgresql.casts import DJANGO_CASTS
+from .._postgresql.compatibility import ROUND_DECIMAL
 from .pg_types import (
     FIELDS,
     NUMBERS,
@@ -17,7 +18,6 @@ from .pg_types import (
     check_field,
     field_type,
     refuse,
-    refused,
     scale_of,
     stored_field,
     type_of,
@@ -27,56 +27,6 @@ from .templates import Sql, fill
 
 _DIGITS = 15  # of a decimal that Django reads from SQLite
 _EXACT = decimal.Context(prec=decimal.MAX_PREC, rounding=decimal.ROUND_HALF_UP)
-HALF_TO_EVEN = f"CAST({ROUND_FLOAT.format('{a}')} AS INTEGER)"
-TIMESTAMP = "replace(datetime_us({a}), '.000000', '')"
-_TRIMMED = "iif(instr({a}, '.'), rtrim(rtrim({a}, '0'), '.'), {a})"
-_FLOAT = r"\s*[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?\s*"
-
-
-def _parsed(name: str, pattern: str, template: str) -> str:
-    otherwise = f"raise_error('invalid or unsupported input syntax for type {name}: ' || {{a}})"
-    return f"CASE WHEN {{a}} REGEXP '(?i)^({pattern})$' THEN {template} WHEN {{a}} IS NOT NULL THEN {otherwise} END"
-
-
-_CASTS = {
-    ("array", "jsonb"): "{a}",
-    ("boolean", "integer"): "{a}",
-    ("boolean", "text"): "CASE {a} WHEN 1 THEN 'true' WHEN 0 THEN 'false' END",
-    ("date", "text"): "CAST({a} AS TEXT)",
-    ("date", "timestamptz"): "({a} || ' 00:00:00')",
-    ("float", "integer"): HALF_TO_EVEN,
-    ("float", "numeric"): "CASE WHEN {a} IS NOT NULL THEN CAST(printf('%.15g', {a}) AS REAL) END",
-    ("integer", "boolean"): "({a} <> 0)",
-    ("integer", "float"): "CAST({a} AS REAL)",
-    ("integer", "numeric"): "{a}",
-    ("integer", "text"): "CAST({a} AS TEXT)",
-    ("jsonb", "boolean"): _parsed("boolean", "true|false", "{a} = 'true'"),
-    ("jsonb", "float"): _parsed("float", _FLOAT, "CAST({a} AS REAL)"),
-    ("jsonb", "integer"): _parsed("integer", _FLOAT, "CAST(iif({a} GLOB '*[.eE]*', round({a}), {a}) AS INTEGER)"),
-    ("jsonb", "numeric"): _parsed("numeric", _FLOAT, "CAST({a} AS NUMERIC)"),
-    ("jsonb", "text"): "CASE WHEN json_type({a}) = 'text' THEN json_quote({a} ->> '$') || '' "
-    f"WHEN json_type({{a}}) IN ('array', 'object') THEN {refused('the text of a JSON array or object')} ELSE {{a}} END",
-    ("numeric", "float"): "CAST({a} AS REAL)",
-    ("numeric", "integer"): f"CAST({ROUND_DECIMAL.format('{a}', 0)} AS INTEGER)",
-    ("text", "boolean"): _parsed("boolean", " *(t|true|y|yes|on|1|f|false|n|no|off|0) *", "{a} REGEXP '(?i)[ty1]|on'"),
-    ("text", "date"): _parsed("date", r"\d+-\d\d-\d\d([ T].*)?", "date(datetime_us(unixepoch_us(substr({a}, 1, 10))))"),
-    ("text", "float"): _parsed("float", _FLOAT, "CAST({a} AS REAL)"),
-    ("text", "integer"): _parsed("integer", r"\s*[+-]?\d+\s*", "CAST({a} AS NUMERIC)"),
-    ("text", "jsonb"): "iif(NOT json_valid({a}), raise_error('invalid input syntax for type json'), json({a}))",
-    ("text", "numeric"): _parsed("numeric", _FLOAT, "CAST({a} AS NUMERIC)"),
-    ("text", "time"): _parsed(
-        "time", "[0-9:.]+", "substr(" + TIMESTAMP.format(a="unixepoch_us('2000-01-01 ' || {a})") + ", 12)"
-    ),
-    ("text", "timestamptz"): TIMESTAMP.format(a="unixepoch_us({a})"),
-    ("text", "uuid"): _parsed("uuid", "[{{]?([0-9a-f]{{4}}-?){{8}}[}}]?", "lower(replace(trim({a}, '{{}}'), '-', ''))"),
-    ("time", "text"): _TRIMMED,
-    ("timestamp", "text"): _TRIMMED,
-    ("timestamp", "timestamptz"): "{a}",
-    ("timestamptz", "text"): f"({_TRIMMED} || '+00')",
-    ("uuid", "text"): "uuid_str({a})",
-    **{(name, "date"): "substr({a}, 1, 10)" for name in TIMESTAMPS},
-    **{(name, "time"): "substr({a}, 12)" for name in TIMESTAMPS},
-}
 
 
 def converted(compiler: Any, node: Any, target: str) -> Sql:
@@ -91,9 +41,9 @@ def converted(compiler: Any, node: Any, target: str) -> Sql:
         if has_one_scale or scale == 0:
             return fill(f"CASE WHEN {{a}} IS NOT NULL THEN printf('%.{scale}f', {{a}}) END", a=value)
     needs_zone = {source, target} == {"text", "timestamptz"} and compiler.connection.timezone_name != "UTC"
-    if (source, target) not in _CASTS or needs_zone:
+    if (source, target) not in DJANGO_CASTS or needs_zone:
         refuse(f"a cast from {source} to {target}")
-    return fill(_CASTS[source, target], a=value)
+    return fill(DJANGO_CASTS[source, target], a=value)
 
 
 def coerced(node: Any, target: str) -> Any:

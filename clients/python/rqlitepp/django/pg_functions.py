@@ -6,9 +6,10 @@ from typing import Any
 from django.db import models
 from django.db.models import functions
 
+from .._postgresql.casts import DJANGO_TIMESTAMP, HALF_TO_EVEN
 from .._postgresql.compatibility import ROUND_DECIMAL
 from .._time_zones import offset_template
-from .pg_casts import HALF_TO_EVEN, TIMESTAMP, coerced, converted
+from .pg_casts import coerced, converted
 from .pg_types import NUMBERS, TIMESTAMPS, declared_type, function_name, refuse, scale_of, type_of, unwrapped
 from .templates import Sql, fill, joined
 
@@ -21,10 +22,10 @@ _MICROSECONDS = dict.fromkeys(("date", *TIMESTAMPS), "unixepoch_us({a})") | {
     "": "{a}",
 }
 _INTERVAL_PARTS = {"day": "/ 86400", "hour": "/ 3600 % 24", "minute": "/ 60 % 60", "second": "% 60"}
-_FROM_MICROSECONDS = dict.fromkeys(TIMESTAMPS, TIMESTAMP) | {
+_FROM_MICROSECONDS = dict.fromkeys(TIMESTAMPS, DJANGO_TIMESTAMP) | {
     "date": "substr(datetime_us({a}), 1, 10)",
     "interval": "{a}",
-    "time": f"substr({TIMESTAMP}, 12)",
+    "time": f"substr({DJANGO_TIMESTAMP}, 12)",
 }
 
 
