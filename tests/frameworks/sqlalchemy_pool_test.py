@@ -132,6 +132,16 @@ def test_any_connection_can_allow_the_actions():
         assert orders(engine) == 0
 
 
+def test_only_a_closed_connection_is_a_disconnect():
+    with new_engine() as engine, engine.connect() as connection:
+        for is_closed in (False, True):
+            with contextlib.suppress(sa.exc.ProgrammingError):
+                connection.exec_driver_sql("SELECT ?")
+            assert connection.invalidated == is_closed
+            if not is_closed:
+                connection.connection.dbapi_connection.close()
+
+
 if __name__ == "__main__":
     warnings.filterwarnings("ignore", "SQLite reuses the IDs")
     with Cluster(1) as cluster:

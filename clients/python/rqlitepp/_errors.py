@@ -10,6 +10,8 @@ class Warning(sqlite3.Warning):
 class Error(sqlite3.Error):
     """The base of all errors. `sqlite_errorname` is the extended result code, such as SQLITE_CONSTRAINT_UNIQUE."""
 
+    _status = 0  # of the HTTP response, if the request was refused
+
     def __init__(self, message: str, name: str = "SQLITE_ERROR") -> None:
         super().__init__(message)
         self.sqlite_errorname = name

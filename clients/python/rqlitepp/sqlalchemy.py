@@ -208,7 +208,7 @@ class Dialect(SQLiteDialect):
         return True
 
     def is_disconnect(self, error: Exception, connection: object, cursor: object) -> bool:
-        return isinstance(error, rqlitepp.ProgrammingError) and "closed database" in str(error)
+        return isinstance(error, rqlitepp.ProgrammingError) and getattr(connection, "_closed", False)
 
 
 class _GreenletTransport:

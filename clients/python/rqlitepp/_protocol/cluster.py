@@ -180,7 +180,9 @@ class Cluster:
             raise WrongEdition(text, "SQLITE_CANTOPEN")
         if may_pass and cause != "locked":
             return text
-        raise _refusal(status, cause, text)
+        error = _refusal(status, cause, text)
+        error._status = status
+        raise error
 
     def observe(self, term: int) -> None:
         if self._node:

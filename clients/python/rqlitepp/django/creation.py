@@ -90,6 +90,6 @@ def _rules_of(parameters: dict[str, Any]) -> dict[str, Any] | None:
                 return {"edition": 1}
             return {"edition": 2, "row_locks": query(database, "PRAGMA row_locks")[0][0]}
     except rqlitepp.OperationalError as error:
-        if str(error).startswith("no such database"):
+        if error._status == 404:
             return None
         raise
