@@ -10,22 +10,9 @@ from collections.abc import Callable
 
 from ._connection import LEGACY_TRANSACTION_CONTROL, Connection
 from ._errors import InterfaceError, OutcomeUnknown
-from ._protocol import urls
+from ._protocol import http, urls
 from ._protocol.cluster import Cluster, Patience
-from ._protocol.http import (
-    IDLE_SECONDS,
-    PROBE_SECONDS,
-    ConnectTimeout,
-    Exchange,
-    Interrupted,
-    Lost,
-    NotSent,
-    Response,
-    ResponseReader,
-    Steps,
-    T,
-    greeting_for,
-)
+from ._protocol.http import ConnectTimeout, Exchange, Interrupted, Lost, NotSent, Response, Steps, T
 from ._protocol.probes import Silence, note_response, silence_seconds
 from ._protocol.session import Session
 from ._protocol.socket import Broken, Silent, Socket
@@ -153,8 +140,8 @@ class BlockingTransport:
             try:
                 if connection:
                     unless_kept.callback(connection.close)
-                    greeting = greeting_for(self._settings, exchange.node)
-                    response = connection.ask(greeting, min(exchange.connect_seconds, PROBE_SECONDS))
+                    greeting = http.greeting_for(self._settings, exchange.node)
+                    response = connection.ask(greeting, min(exchange.connect_seconds, http.PROBE_SECONDS))
                     if not response.closes and connection.is_idle():
                         unless_kept.pop_all()
                         return connection
@@ -171,7 +158,7 @@ class BlockingTransport:
         if self._idle and not (self._idle.node == exchange.node and self._idle.is_idle()):
             self.close()
         connection, self._idle, now = self._idle, None, time.monotonic()
-        if not connection or now - self._used > IDLE_SECONDS:
+        if not connection or now - self._used > http.IDLE_SECONDS:
             connection, now = self._prepare(connection, exchange), time.monotonic()
         self._used = now
         try:
@@ -185,7 +172,7 @@ class BlockingTransport:
                 connection.close()
 
     def _await_response(self, connection: Socket, exchange: Exchange) -> Response:
-        reader = ResponseReader()
+        reader = http.ResponseReader()
         silence: Silence | None = None
         unsent: bytes | memoryview = exchange.request
         left, seconds = exchange.seconds, silence_seconds(exchange.node)

@@ -12,14 +12,13 @@ from typing import Any, Protocol, Self, cast
 
 from . import _errors
 from ._errors import Error, ProgrammingError
-from ._migrations.definition import folded
 from ._protocol import insert_id
 from ._protocol.cluster import Patience
 from ._protocol.http import Steps, T
 from ._protocol.read_committed import MODE as READ_COMMITTED
 from ._protocol.reply import Reply, Row
 from ._protocol.session import Session
-from ._protocol.statement import Parameters, Statement, examine, split
+from ._protocol.statement import Parameters, Statement, examine, folded, split
 from ._rows import Converter, Converters, RowFactory, built, column_converters, column_names, converted
 
 LEGACY_TRANSACTION_CONTROL = -1

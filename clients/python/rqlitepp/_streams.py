@@ -6,26 +6,14 @@ import os
 import socket
 import ssl
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
-from ._protocol.http import (
-    IDLE_SECONDS,
-    PROBE_SECONDS,
-    ConnectTimeout,
-    Exchange,
-    Interrupted,
-    Lost,
-    NotSent,
-    Response,
-    ResponseReader,
-    Steps,
-    greeting_for,
-)
+from ._protocol import http
+from ._protocol.http import ConnectTimeout, Exchange, Interrupted, Lost, NotSent, Response, Steps, T
 from ._protocol.probes import Silence, is_address, note_response, silence_seconds
 from ._protocol.socket import check_acknowledgments, enable_keepalive
 from ._protocol.urls import Node, Settings
 
-T = TypeVar("T")
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 # Of the parent process. Closing one would remove it from the epoll instance that the parent still uses.
@@ -86,9 +74,9 @@ class StreamTransport:
         if self._streams and (self._node != exchange.node or _is_closed(self._streams)):
             self.close()
         streams, now = self._streams, asyncio.get_running_loop().time
-        if not streams or now() - self._used > IDLE_SECONDS:
+        if not streams or now() - self._used > http.IDLE_SECONDS:
             streams = await self._prepare(exchange)
-        reader, self._used = ResponseReader(), now()
+        reader, self._used = http.ResponseReader(), now()
         streams[1].write(exchange.request)
         while not (response := reader.feed(await self._receive(streams, exchange))):
             pass
@@ -130,9 +118,9 @@ class StreamTransport:
         """Returns a connection that works: the present one or a new one."""
         try:
             if streams := self._streams:
-                reader = ResponseReader()
-                streams[1].write(greeting_for(self._settings, exchange.node))
-                async with asyncio.timeout(min(exchange.connect_seconds, PROBE_SECONDS)):
+                reader = http.ResponseReader()
+                streams[1].write(http.greeting_for(self._settings, exchange.node))
+                async with asyncio.timeout(min(exchange.connect_seconds, http.PROBE_SECONDS)):
                     while not (response := reader.feed(await streams[0].read(1 << 16))):
                         pass
                 if not response.closes and not _is_closed(streams):

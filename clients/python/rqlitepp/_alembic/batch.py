@@ -14,9 +14,10 @@ from alembic.operations.batch import ApplyBatchImpl
 from alembic.util.sqla_compat import _copy
 
 from .._connection import Connection
-from .._migrations.definition import Column, Constraint, Table, folded, normalized, quoted
+from .._migrations.definition import Column, Constraint, Table, normalized, quoted
 from .._migrations.migration import query
 from .._migrations.rebuild import Rebuild
+from .._protocol.statement import folded
 
 _OPTIONS = {"sqlite_strict": ("STRICT", True), "sqlite_with_rowid": ("WITHOUT", False)}
 _PARENT_COLUMN = """
@@ -84,7 +85,7 @@ class BatchRebuild:
         added = {folded(applier.columns[name].name) for name, how in applier.column_transfers.items() if not how}
         self._drop_columns(planned, added)
         if batch.copy_from is None:
-            self._update_columns(planned, added)
+            self._update_columns(planned)
             self._update_constraints(planned, added)
             self._update_options()
         else:  # the caller has given the whole definition
@@ -161,7 +162,7 @@ class BatchRebuild:
         for key in [key for key in self._table.columns if key in dropped | added]:
             self._rebuild.drop_column(key)
 
-    def _update_columns(self, planned: Table, added: set[str]) -> None:
+    def _update_columns(self, planned: Table) -> None:
         table = self._table
         overridden = {self._key(one.name) for one in self._overrides if isinstance(one, sa.Column)}
         updated = table.copy()

@@ -20,11 +20,11 @@ from alembic.util import CommandError
 
 from .._connection import Connection
 from .._errors import Error
-from .._migrations.definition import Table, folded, quoted
+from .._migrations.definition import Table, quoted
 from .._migrations.migration import MigrationTransaction, has_child_rows, query, stored_table
 from .._migrations.rebuild import drop_if_created_again
 from .._postgresql.compatibility import refusal
-from .._protocol.statement import Statement, _tokens, _unquoted, examine
+from .._protocol.statement import Statement, examine, folded
 from .batch import BatchRebuild, altered, definition
 from .postgresql import CompatibleImpl
 
@@ -123,9 +123,8 @@ class _Transactions:
     @staticmethod
     def _lock_for(statement: Statement, transaction: MigrationTransaction) -> None:
         # On a file, this PRAGMA works until the first change of rows, because sqlite3 begins a transaction there.
-        value = _tokens(statement.sql)[3:4] if (statement.verb, statement.subject) == ("PRAGMA", "FOREIGN_KEYS") else []
-        if value and not transaction.has_changed_rows:
-            transaction.set_foreign_keys(_unquoted(value[0]) in ("1", "ON", "TRUE", "YES"))
+        if statement.foreign_keys and statement.subject == "FOREIGN_KEYS" and not transaction.has_changed_rows:
+            transaction.set_foreign_keys(statement.foreign_keys == "ON")
         transaction.lock()
 
 

@@ -15,9 +15,10 @@ import sqlalchemy as sa
 from alembic.ddl.sqlite import SQLiteImpl
 
 from .._errors import IntegrityError, OperationalError
-from .._migrations.definition import Column, Constraint, Table, folded, quoted, unparenthesized
+from .._migrations.definition import Column, Constraint, Table, quoted, unparenthesized
 from .._migrations.migration import child_tables, has_child_rows, query, stored_table
 from .._migrations.rebuild import Rebuild
+from .._protocol.statement import folded
 from .._sqlalchemy import ddl
 from .._sqlalchemy.ddl_values import as_written, conversion, default_sql, kind_of
 from .._sqlalchemy.kinds import ADDRESSES, of_type, refuse

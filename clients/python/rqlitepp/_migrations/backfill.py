@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from .._connection import Connection
 from .._errors import Error, OutcomeUnknown, ProgrammingError
 from .._protocol.cluster import Patience
-from .._protocol.statement import _tokens, _unquoted, examine
+from .._protocol.statement import _tokens, _unquoted, examine, folded
 from .backfill_rules import ROWID, SCHEMA_QUERY, Schema, has_bare_or, plan
 from .definition import quoted
 from .migration import execute, migration_timeout, query
@@ -93,7 +93,7 @@ def _check(connection: Connection, table: str, sql: str, parameters: Mapping[str
         raise ProgrammingError("backfill() needs a statement that changes rows WHERE rowid BETWEEN :first AND :last")
     if parameters.keys() & {"first", "last"}:
         raise ProgrammingError("backfill() supplies :first and :last; give your parameters other names")
-    if _unquoted(quoted(table)) not in map(_unquoted, _tokens(sql)):
+    if folded(table) not in map(_unquoted, _tokens(sql)):
         raise ProgrammingError(f"the statement of backfill() does not use the table {table}")
     if has_bare_or(sql):
         raise ProgrammingError("put the conditions with OR in parentheses, or every batch would change their rows")

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from .._protocol.statement import _TOKEN, _unquoted
+from .._protocol.statement import _CHANGES, _TOKEN, _unquoted, folded
 
 # Its parameter is a table. A foreign key action is returned as the trigger that would do the same, and a full-text
 # table with external content as a view. 'stores' has the columns that keep an inserted integer distinct from all
@@ -59,7 +59,6 @@ _CLAUSES = (
     "ON CONFLICT",
     "RETURNING",
 )
-_VERBS = ("INSERT", "REPLACE", "UPDATE", "DELETE")
 
 
 class Plan(NamedTuple):
@@ -93,8 +92,8 @@ class _Change(NamedTuple):
 class Schema:
     def __init__(self, table: str, rows: Iterable[Sequence[str]]) -> None:
         """`rows` is the result of SCHEMA_QUERY."""
-        self.table = _folded(table)
-        self._rows = [(kind, _folded(name), text) for kind, name, text in rows]
+        self.table = folded(table)
+        self._rows = [(kind, folded(name), text) for kind, name, text in rows]
 
     def texts(self, kind: str, name: str) -> list[str]:
         return [text for own_kind, own_name, text in self._rows if (own_kind, own_name) == (kind, name)]
@@ -163,7 +162,7 @@ def _key_of(column: _Column | None, scope: _Terms, schema: Schema) -> str:
 
 def _shape_obstacle(statement: _Terms, scope: _Terms, key: str, schema: Schema) -> str:
     words = _words(statement)
-    verb_at = next(at for at, word in enumerate(words) if word in _VERBS)
+    verb_at = next(at for at, word in enumerate(words) if word in _CHANGES)
     if any(term.name == schema.table for term in statement[:verb_at]):
         return "its WITH clause hides the table"
     if schema.texts("column", key) == ["generated"]:
@@ -293,7 +292,7 @@ class _CopyLookups:
             null_is_safe = not not_in and to != ROWID or source.texts("not null", key)
             if null_is_safe and affinity[0] and affinity == source.texts("stores", key):
                 matched.add(key)
-        return any(set(map(_folded, source.texts("unique", index))) <= matched for index in source.names("unique"))
+        return any(set(map(folded, source.texts("unique", index))) <= matched for index in source.names("unique"))
 
     def _origin_of(self, column: str) -> str:
         """The column of the source that the statement stores in this column of the target. Empty if there is none."""
@@ -360,7 +359,7 @@ def _updates_own_row(step: _Terms, effect: _Change, key: str, schema: Schema) ->
 
 def _change(statement: _Terms) -> _Change | None:
     words = _words(statement)
-    at = next((at for at, word in enumerate(words) if word in (*_VERBS, "SELECT")), None)
+    at = next((at for at, word in enumerate(words) if word in (*_CHANGES, "SELECT")), None)
     if at is None or words[at] == "SELECT":
         return None
     verb = "INSERT" if words[at] == "REPLACE" else words[at]
@@ -459,15 +458,11 @@ def _words(terms: _Terms) -> list[str]:
     return [term.word for term in terms]
 
 
-def _folded(name: str) -> str:
-    return name.encode(errors="replace").upper().decode()  # SQLite folds only ASCII
-
-
 def _parse(sql: str) -> _Terms:
     """ON CONFLICT becomes one term, and IS DISTINCT FROM becomes IS, so that a keyword always begins its clause."""
     levels: list[list[_Term]] = [[]]
     for token in (match[1] for match in _TOKEN.finditer(sql) if match[1]):
-        word = {"'": "'", '"': "", "`": "", "[": "", ":": token}.get(token[0], _folded(token))
+        word = {"'": "'", '"': "", "`": "", "[": "", ":": token}.get(token[0], folded(token))
         before = _words(levels[-1][-2:])
         if word == "(":
             levels.append([])

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Self
 
-from .._protocol.statement import _TOKEN, _tokens, _unquoted
+from .._protocol.statement import _TOKEN, _tokens, _unquoted, folded
 
 _TABLE_CONSTRAINTS = ("CONSTRAINT", "PRIMARY", "UNIQUE", "CHECK", "FOREIGN")
 _CLAUSES = ("CONSTRAINT", "PRIMARY", "NOT", "NULL", "UNIQUE", "CHECK", "DEFAULT", "COLLATE", "REFERENCES", "AS")
@@ -269,11 +269,6 @@ class Table:
 
 def quoted(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
-
-
-def folded(name: str) -> str:
-    """For a name that is not SQL, such as one from a framework."""
-    return _unquoted(quoted(name))
 
 
 def normalized(sql: str) -> list[str]:

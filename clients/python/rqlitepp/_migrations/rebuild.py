@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterator, Mapping
 
 from .._connection import Connection
 from .._errors import Error, OperationalError
-from .._protocol.statement import _TOKEN, _tokens, _unquoted
-from .definition import folded, names_in, normalized, quoted, without_qualifier
+from .._protocol.statement import _TOKEN, _tokens, _unquoted, folded
+from .definition import names_in, normalized, quoted, without_qualifier
 from .migration import execute, keeping_sequence, query, stored_table
 
 _CREATES = re.compile(r"CREATE (?:UNIQUE )?(INDEX|TRIGGER) (IF NOT EXISTS )?")

@@ -5,20 +5,8 @@ import time
 from collections.abc import Callable
 
 from .._errors import Error, OperationalError, error_named
-from .http import (
-    CONNECT_SECONDS,
-    PROBE_SECONDS,
-    ConnectTimeout,
-    Exchange,
-    Interrupted,
-    Lost,
-    NotSent,
-    Response,
-    Steps,
-    T,
-    Unclaimed,
-    request_for,
-)
+from . import http
+from .http import ConnectTimeout, Exchange, Interrupted, Lost, NotSent, Response, Steps, T, Unclaimed
 from .probes import Choice, is_only_busy
 from .urls import Node, Settings
 
@@ -49,7 +37,7 @@ class Patience:
     _deadline: float | None = None
     pause = 0.0
     # It grows with each timeout. In a burst, abandoned handshakes would keep the nodes from finishing any.
-    connect_seconds = CONNECT_SECONDS
+    connect_seconds = http.CONNECT_SECONDS
     failures = 0  # of connections, since the first that made the operation leave its node
     rejections = 0  # by a status that did not say whether the request had run
 
@@ -126,7 +114,7 @@ class Cluster:
         untrusted: dict[Node, str] = {}
         while True:
             node = self._node or (yield from self._choose())
-            request = request_for(self.settings, node, method, target, body, headers)
+            request = http.request_for(self.settings, node, method, target, body, headers)
             is_quick = 0 < patience.failures <= _QUICK_ATTEMPTS and len(self._choice.nodes) == 1
             connect_seconds = _QUICK_CONNECT_SECONDS if is_quick else patience.connect_seconds
             try:
@@ -222,10 +210,10 @@ class Cluster:
         others = [node for node in nodes[first:] + nodes[:first] if node != self._failed] or list(nodes)
         statuses: dict[Node, int] = {}
         for node in others if len(others) > 1 else ():
-            request = request_for(self.settings, node, "GET", self.settings.prefix + _LEADER_PROBE)
-            self._choice.choosing_until = time.monotonic() + 2 * PROBE_SECONDS
+            request = http.request_for(self.settings, node, "GET", self.settings.prefix + _LEADER_PROBE)
+            self._choice.choosing_until = time.monotonic() + 2 * http.PROBE_SECONDS
             try:
-                statuses[node] = (yield Exchange(node, request, PROBE_SECONDS)).status
+                statuses[node] = (yield Exchange(node, request, http.PROBE_SECONDS)).status
             except (NotSent, Lost, Interrupted):
                 continue
             if statuses[node] == 200:

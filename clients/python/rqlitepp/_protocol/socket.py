@@ -12,12 +12,11 @@ import ssl
 import sys
 import time
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
-from .http import Lost, Response, ResponseReader
+from .http import Lost, Response, ResponseReader, T
 from .urls import Node
 
-T = TypeVar("T")
 _RECEIVED_BYTES_MAX = 1 << 16  # more than a record, so TLS never buffers what a poll would miss
 _UNACKNOWLEDGED_MAX = 2  # retransmissions or keepalive probes in a row
 

@@ -46,13 +46,12 @@ class Statement:
     is_concurrent: bool  # it makes its transaction a concurrent one
     is_read_committed: bool  # BEGIN READ COMMITTED
     is_bare_begin: bool  # without a mode
-    inspects: bool  # a PRAGMA that sets nothing
     foreign_keys: str  # "ON" or "OFF" if it is a PRAGMA that sets them
     locking_clauses: tuple[tuple[int, int], ...]  # where FOR UPDATE or FOR SHARE begins and ends; the last one first
     nowait: bool
     locks: bool
     only_reads: bool
-    is_plain_query: bool  # it reads or inspects, and takes no lock
+    is_plain_query: bool  # a query without a lock, or a PRAGMA that sets nothing
     changes_rows: bool
     controls_transaction: bool
     sets_edition: bool
@@ -125,7 +124,6 @@ def _examine(sql: str) -> Statement:
         is_concurrent,
         is_read_committed=mode == "READ COMMITTED",
         is_bare_begin=mode in ("", "TRANSACTION"),
-        inspects=inspects,
         foreign_keys=_foreign_keys_set_by(tokens) if verb == "PRAGMA" else "",
         locking_clauses=locking_clauses,
         nowait=nowait,
@@ -183,6 +181,11 @@ def _verb(tokens: list[str]) -> str:
 def _unquoted(name: str) -> str:
     if name[:1] in ("'", '"', "`", "["):
         name = name[1:-1].replace(name[0] * 2, name[0]) if name[0] != "[" else name[1:-1]
+    return folded(name)
+
+
+def folded(name: str) -> str:
+    """For a name without quotes, such as one from a framework."""
     return name.encode(errors="replace").upper().decode()  # SQLite folds only ASCII
 
 

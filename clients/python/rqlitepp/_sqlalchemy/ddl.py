@@ -16,8 +16,8 @@ import sqlalchemy as sa
 from sqlalchemy.dialects import postgresql
 from sqlalchemy.dialects.sqlite.base import SQLiteDDLCompiler, SQLiteTypeCompiler
 
-from .._migrations.definition import Column, Constraint, folded, quoted
-from .._protocol.statement import _TOKEN, _tokens
+from .._migrations.definition import Column, Constraint, quoted
+from .._protocol.statement import _TOKEN, _tokens, folded
 from .ddl_values import POSTGRESQL, as_written, default_sql, kind_of
 from .kinds import ADDRESSES, of_type, refuse
 from .values import quote

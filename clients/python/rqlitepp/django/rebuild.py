@@ -11,9 +11,10 @@ from django.db.backends import ddl_references
 from django.db.backends.utils import strip_quotes
 
 from .._connection import Connection
-from .._migrations.definition import Column, Constraint, Index, Table, folded
+from .._migrations.definition import Column, Constraint, Index, Table
 from .._migrations.migration import stored_table
 from .._migrations.rebuild import Rebuild
+from .._protocol.statement import folded
 from . import changes
 
 

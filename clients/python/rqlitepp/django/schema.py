@@ -20,10 +20,10 @@ from django.db.migrations import AddField, AlterField
 from django.db.models import CheckConstraint
 
 from .._connection import Connection
-from .._migrations.definition import Column, Table, folded, normalized, quoted
+from .._migrations.definition import Column, Table, normalized, quoted
 from .._migrations.migration import migration_timeout, query, stored_table
 from .._migrations.rebuild import drop_if_created_again
-from .._protocol.statement import Statement
+from .._protocol.statement import Statement, folded
 from . import changes
 from .rebuild import Change, ModelRebuild, declared_names
 
