@@ -2,7 +2,7 @@
 //
 // It does if its range assigns each row to exactly one batch, and no batch changes what a later one reads. The decision
 // rests on the text of the statement and the schema, and a statement that it does not understand is not split.
-// The Python driver has the same rules in _backfill_rules.py; tests/shell/backfill_test.py compares both with SQLite.
+// The Python driver has the same rules in its backfill_rules.py; tests/shell/backfill_test.py checks both with SQLite.
 #pragma once
 
 #include <string>
