@@ -5,10 +5,11 @@ info:
   license: {name: MIT, identifier: MIT}
   description: |
     SQLite, replicated with Raft. Any node accepts any request and forwards it to the leader if necessary.
-    docs/reference/http.md has the details, and docs/reference/errors.md says when a retry is safe.
+    docs/reference/http.md has further rules, and docs/reference/errors.md says when a retry is safe.
 
     - **Status 200 does not mean that the SQL succeeded.** Check `error` in the response and in each result.
     - A boolean query parameter is enabled by its presence, even with the value `false`. Omit it to disable it.
+      The undo and restore routes under `/db/history` differ: there, `false` or `0` also disables it.
     - Only `restoreHistory` supports `dry_run`. Any other request that could change something returns 400 if it has that
       parameter, unless its value is `false` or `0`, and nothing is executed.
     - Credentials are required only if the node runs with `-auth`. `x-permissions` lists alternatives: the user needs
@@ -18,6 +19,8 @@ info:
     - Every path responds to `OPTIONS` (CORS preflight) with 200, and to other undocumented methods with 405.
     - The paths use the database `main`, or the user's default database. For another one, use the second server URL;
       permissions then need `@NAME`, and an unknown name returns 404. docs/reference/http.md lists the paths that it has.
+    - Every response has the server's version in `X-RQLITE-VERSION`, and with `-auth` also
+      `WWW-Authenticate: Basic realm="rqlite"`. Text is UTF-8, and an error message in plain text ends with a line feed.
     - The routes under `/console/api/` are internal to the web console and are not described here.
 servers:
   - url: http://localhost:4001
@@ -222,11 +225,16 @@ paths:
         - $ref: "#/components/parameters/timeout"
         - name: session
           in: query
-          description: The token of the previous response. Without it, a new session starts.
+          description: >-
+            The token of the previous response, which stays valid after an error status. Without it, a new session
+            starts.
           schema: {type: string}
         - name: on_error
           in: query
-          description: What happens after a failed statement. The default is `stop`, or `rollback` with `transaction`.
+          description: >-
+            After a failed statement, `stop` (the default) skips the rest and leaves the transaction as SQLite would.
+            `rollback` (the default with `transaction`) also rolls back a transaction that this request began.
+            `continue` runs the rest, unless the node cannot run statements.
           schema: {type: string, enum: [stop, rollback, continue]}
         - name: close
           in: query
@@ -262,7 +270,9 @@ paths:
           schema: {type: integer, minimum: 0}
         - name: edition
           in: query
-          description: The edition that the database must have.
+          description: >-
+            The edition that the database must have. In an open transaction, or with a key that may have been sent
+            before, a write fails with `SQLITE_SCHEMA` instead of status 412.
           schema: {type: integer, enum: [1, 2]}
         - name: repeat
           in: query
@@ -297,7 +307,6 @@ paths:
     get:
       operationId: checkSyntax
       summary: Check the syntax of one statement without running it
-      externalDocs: {url: "reference/http.md#dbsql"}
       tags: [sql]
       x-permissions: [[query]]
       parameters:
@@ -340,14 +349,15 @@ paths:
           in: header
           description: Resume after this event `id`. Overrides `since`, and causes a `reset` instead of status 410.
           schema: {type: string}
-        - {name: tables, in: query, description: "Comma-separated table names.", schema: {type: string}}
+        - {name: tables, in: query, description: "Comma-separated names, in any case.", schema: {type: string}}
         - name: fmt
           in: query
-          description: Send JSON lines instead of server-sent events, regardless of `Accept`.
+          description: Send JSON lines instead of server-sent events, as for an `Accept` header with a JSON type.
           schema: {type: string, enum: [json]}
       responses:
         "200":
-          description: The stream. The `data` of a server-sent event is a ChangeMessage without `id`.
+          description: >-
+            The stream. The `data` of a server-sent event is a ChangeMessage without `id`; a heartbeat has none.
           headers:
             X-Rqlite-Warning:
               description: Names the first selected table whose changes are not captured.
@@ -358,7 +368,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "410":
-          description: The changes after `since` are not available.
+          description: The changes after `since` are not available. Those from `first_index` to `last_index` are.
           content:
             application/json: {schema: {$ref: "#/components/schemas/ChangesGone"}}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -375,15 +385,19 @@ paths:
         - $ref: "#/components/parameters/redirect"
         - name: fmt
           in: query
-          description: A database file in WAL mode (`binary`) or DELETE mode (`delete`), or a SQL dump (`sql`).
+          description: >-
+            A database file in WAL mode (`binary`) or DELETE mode (`delete`), or a SQL dump (`sql`). Letter case does
+            not matter, and an unknown value means `binary`.
           schema: {type: string, enum: [binary, delete, sql], default: binary}
         - name: tables
           in: query
-          description: With `fmt=sql`, the comma-separated tables to dump.
+          description: With `fmt=sql`, the comma-separated tables to dump, in exact case. Unknown ones are ignored.
           schema: {type: string}
         - name: vacuum
           in: query
-          description: Omit free pages. Only with `fmt=binary`; as in rqlite, another format fails with 500.
+          description: >-
+            Omit free pages, and use DELETE mode. With another `fmt` than `binary`, the response is 500 `invalid backup
+            format`.
           schema: {$ref: "#/components/schemas/Switch"}
         - name: compress
           in: query
@@ -427,11 +441,13 @@ paths:
           schema: {type: string}
         - name: exact
           in: query
-          description: Add `line` to the result of a failed statement.
+          description: Add `line` to the result of a failed statement, unless statements were reordered or repeated.
           schema: {$ref: "#/components/schemas/Switch"}
         - name: if_data_version
           in: query
-          description: Load a database file only if nothing was written since the backup with this `X-Rqlite-Data-Version`.
+          description: >-
+            Load a database file only if nothing was written since the backup with this `X-Rqlite-Data-Version`. SQL
+            gets 400.
           schema: {type: string}
       requestBody: {$ref: "#/components/requestBodies/Upload"}
       responses:
@@ -455,10 +471,11 @@ paths:
     post:
       operationId: boot
       summary: Replace the database of a one-node cluster with a database file
-      externalDocs: {url: "reference/http.md#post-boot"}
-      description: As in rqlite, an empty body fails with 503. Do not retry it.
       tags: [backup]
       x-permissions: [[load]]
+      description: >-
+        Another kind of body gets 400 `invalid SQLite data`. Status 503 comes with `not leader`, `not single-node`, or
+        `EOF` for a body below 32 bytes. `X-Rqlite-Warning` reports rebuilt indexes.
       requestBody: {$ref: "#/components/requestBodies/Upload"}
       responses:
         "200": {$ref: "#/components/responses/Done"}
@@ -473,7 +490,7 @@ paths:
     get:
       operationId: getHistory
       summary: Show the restorable points in time
-      externalDocs: {url: "reference/http.md#get-dbhistory"}
+      externalDocs: {url: "reference/http.md#point-in-time-recovery"}
       tags: [backup]
       x-permissions: [[backup]]
       parameters:
@@ -489,9 +506,11 @@ paths:
     post:
       operationId: syncHistory
       summary: Wait until every acknowledged write is restorable
-      externalDocs: {url: "reference/http.md#post-dbhistorysync"}
       tags: [backup]
       x-permissions: [[backup]]
+      description: >-
+        Also checks that the files exist. The wait continues across a change of leader, but ends with 503 after five
+        seconds without one.
       parameters:
         - $ref: "#/components/parameters/pretty"
         - $ref: "#/components/parameters/timeout"
@@ -508,7 +527,7 @@ paths:
     get:
       operationId: listWrites
       summary: List recent writes
-      externalDocs: {url: "reference/http.md#dbhistorywrites"}
+      externalDocs: {url: "reference/history.md#selecting-writes"}
       tags: [backup]
       x-permissions: [[backup]]
       parameters:
@@ -631,7 +650,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404":
-          description: The point is not restorable, or the leader runs without `-history`.
+          description: The point is not restorable, the timeline is unknown, or the leader runs without `-history`.
           content:
             application/json: {schema: {$ref: "#/components/schemas/NotRestorable"}}
         "409": {$ref: "#/components/responses/RestoreError"}
@@ -641,12 +660,12 @@ paths:
     post:
       operationId: rebuildCluster
       summary: Restore an empty cluster from the data of an earlier one, or start it empty
-      externalDocs: {url: "reference/http.md#post-rebuild"}
+      externalDocs: {url: "operate/recovery.md#rebuild-a-lost-cluster"}
       tags: [backup]
       x-permissions: [[all]]
       description: >-
         Requires exactly one of `at`, `backup` and `empty`. The response is sent when `main` is loaded. The request is
-        safe to repeat, because a cluster that does not wait for this decision responds with status 409.
+        safe to repeat, because the status is 409 if the cluster does not wait, or if a rebuild is in progress.
       parameters:
         - name: at
           in: query
@@ -723,7 +742,7 @@ paths:
       summary: Create a database
       tags: [databases]
       x-permissions: [[databases]]
-      description: Returns 201, or 200 if the database exists and the given options match.
+      description: Returns 201, or 200 if the database exists and the given options match. Other options get 409.
       parameters:
         - $ref: "#/components/parameters/database"
         - $ref: "#/components/parameters/timeout"
@@ -759,7 +778,7 @@ paths:
       summary: Change the quota or placement of a database
       tags: [databases]
       x-permissions: [[databases]]
-      description: Does not wait for a move. `foreign_keys` cannot be changed here.
+      description: Returns when the quota is in force, but does not wait for a move. `foreign_keys` cannot be changed.
       parameters:
         - $ref: "#/components/parameters/database"
         - $ref: "#/components/parameters/timeout"
@@ -805,7 +824,9 @@ paths:
       summary: Recover a database from quorum loss
       tags: [databases]
       x-permissions: [[databases]]
-      description: Discards the writes that only unreachable nodes have.
+      description: >-
+        Discards the writes that only unreachable nodes have. Returns 409 if the database has a leader, or no running
+        node has a copy.
       parameters:
         - $ref: "#/components/parameters/database"
         - $ref: "#/components/parameters/timeout"
@@ -839,6 +860,7 @@ paths:
       summary: Create a user with its first token
       tags: [users]
       x-permissions: [[all]]
+      description: Returns 409 if the user exists.
       parameters:
         - {name: name, in: path, required: true, schema: {type: string}}
         - $ref: "#/components/parameters/pretty"
@@ -867,6 +889,7 @@ paths:
       summary: Create a user, or replace its permissions
       tags: [users]
       x-permissions: [[all]]
+      description: Returns 201, or 200 if the user existed, whose tokens and time limit then stay.
       parameters:
         - {name: name, in: path, required: true, schema: {type: string}}
         - $ref: "#/components/parameters/pretty"
@@ -1202,7 +1225,7 @@ paths:
     get:
       operationId: listActivity
       summary: List the running statements and open transactions of all nodes
-      externalDocs: {url: "reference/http.md#get-activity"}
+      externalDocs: {url: "reference/http.md#activity"}
       tags: [activity]
       x-permissions: [[status]]
       parameters:
@@ -1251,19 +1274,20 @@ paths:
           schema: {type: integer}
       responses:
         "200":
-          description: The causes, worst first. docs/reference/slow-periods.md explains them.
+          description: Up to 20 causes, worst first; see docs/reference/slow-periods.md. Their wording may change.
           content:
             application/json:
               schema:
                 type: object
                 required: [from, to, causes, disks, nodes]
                 properties:
-                  verdict: {type: string}
+                  verdict: {type: string, description: One sentence.}
                   from: {type: integer}
                   to: {type: integer}
                   step_ms: {type: integer}
                   timeline:
                     type: array
+                    description: The cost of problems and of ordinary work in each `step_ms`.
                     items:
                       type: object
                       properties: {lost_us: {type: integer}, ordinary_us: {type: integer}}
@@ -1276,7 +1300,7 @@ paths:
                         kind: {type: string}
                         problem: {type: boolean}
                         cost_us: {type: integer}
-                        indexes: {type: array, items: {type: string}}
+                        indexes: {type: array, items: {type: string}, description: "`CREATE INDEX` statements."}
                         summary: {type: string}
                         advice: {type: string}
                         user: {type: string}
@@ -1287,6 +1311,7 @@ paths:
                         plan: {type: string}
                   disks:
                     type: array
+                    description: The recorded syncs of each node.
                     items:
                       type: object
                       properties: {node: {type: string}, syncs: {type: integer}, total_us: {type: integer}}
@@ -1352,6 +1377,7 @@ paths:
       externalDocs: {url: "reference/http.md#post-activityinterrupt"}
       tags: [activity]
       x-permissions: [[execute], [load], [backup]]
+      description: Returns 404 if there is no leader, or if this node or the leader lacks the feature.
       parameters:
         - $ref: "#/components/parameters/cancel_key"
       responses:
@@ -1399,6 +1425,7 @@ paths:
       externalDocs: {url: "reference/findings.md"}
       tags: [monitoring]
       x-permissions: [[status]]
+      description: Polls the other nodes again, for up to 2 seconds.
       parameters:
         - $ref: "#/components/parameters/pretty"
         - name: all
@@ -1414,8 +1441,11 @@ paths:
                 type: object
                 required: [severity, complete, findings]
                 properties:
-                  severity: {type: string, enum: [ok, warning, critical]}
-                  complete: {type: boolean}
+                  severity: {type: string, enum: [ok, warning, critical], description: That of the worst finding.}
+                  complete:
+                    type: boolean
+                    description: >-
+                      False if the user's `status` permission names databases. Only their findings are then listed.
                   findings:
                     type: array
                     items:
@@ -1425,9 +1455,11 @@ paths:
                         severity: {type: string, enum: [ok, warning, critical]}
                         code: {type: string}
                         area: {type: string}
-                        node: {type: string}
-                        database: {type: string}
-                        cause: {type: string}
+                        node: {type: string, description: "The node that it is about, if any."}
+                        database: {type: string, description: Likewise.}
+                        cause:
+                          type: string
+                          description: For people. In it, "this node" is the one that responds.
                         remedy: {type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
@@ -1447,9 +1479,9 @@ paths:
           schema: {type: string}
       responses:
         "200":
-          description: An object whose keys are listed in docs/reference/status.md. With `key`, any JSON value.
+          description: A Status. With `key`, any JSON value.
           content:
-            application/json: {schema: {}}
+            application/json: {schema: {anyOf: [{$ref: "#/components/schemas/Status"}, {}]}}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /metrics:
@@ -1741,6 +1773,7 @@ paths:
       summary: Serve a status page that needs no JavaScript
       tags: [console]
       x-permissions: [[ui]]
+      description: Shows the version, with `status` the node and the leader, and with `ready` the readiness.
       responses:
         "200": {$ref: "#/components/responses/Page"}
         "401": {$ref: "#/components/responses/Unauthorized"}
@@ -1803,7 +1836,7 @@ components:
     level:
       name: level
       in: query
-      description: The read consistency level.
+      description: The read consistency level, in any letter case.
       schema: {type: string, enum: [none, weak, lease, linearizable, strong, auto], default: weak}
     lease:
       name: lease
@@ -1870,12 +1903,12 @@ components:
       name: skip_conflicts
       in: query
       description: Leave the rows in conflict, and undo the rest.
-      schema: {$ref: "#/components/schemas/Switch"}
+      schema: {type: boolean, default: false}
     trust_keys:
       name: trust_keys
       in: query
       description: Treat rows with the same key as the same row.
-      schema: {$ref: "#/components/schemas/Switch"}
+      schema: {type: boolean, default: false}
     skip_tables:
       name: skip_tables
       in: query
@@ -1885,7 +1918,7 @@ components:
       name: unproven
       in: query
       description: Accept a replay that cannot be proven.
-      schema: {$ref: "#/components/schemas/Switch"}
+      schema: {type: boolean, default: false}
     cancel_key:
       name: cancel_key
       in: query
@@ -1929,7 +1962,8 @@ components:
     undeclared_blobs:
       name: undeclared_blobs
       in: query
-      description: As `exact`, and adds the field of this name to the results.
+      description: >-
+        As `exact`, and adds the field of this name to the results, unless the request has an idempotency key.
       schema: {$ref: "#/components/schemas/Switch"}
     qualify_columns:
       name: qualify_columns
@@ -1994,7 +2028,7 @@ components:
           description: With a top-level `error`, and with every error status. What the request did to the database.
           schema: {type: string, enum: [none, committed, unknown]}
         X-Rqlite-Served-By:
-          description: The address of the node that ran the request.
+          description: This node's HTTP address, or the leader's Raft address if the request needed the leader.
           schema: {type: string}
       content:
         application/json: {schema: {$ref: "#/components/schemas/SqlResponse"}}
@@ -2109,7 +2143,12 @@ components:
                           created: {type: string, format: date-time}
                           expires: {type: string, format: date-time}
                           expired: {type: boolean}
-                          last_used: {type: string, format: date-time}
+                          last_used:
+                            type: string
+                            format: date-time
+                            description: >-
+                              When any node last accepted the token. The nodes exchange these times every ten seconds
+                              and save them every minute. The use of a password from the users file is not recorded.
     UsersChanged:
       description: The change is committed. `id`, `secret` and `expires` describe a new token.
       content:
@@ -2165,13 +2204,16 @@ components:
         text/plain: {schema: {type: string}}
     RestoreError:
       description: >-
-        Nothing was changed. The point is misspelled or a parameter is unknown (400); another restore is running, the
-        current state is not restorable, or the state cannot be proven (409); or the archive is damaged (500).
+        Nothing was changed. The point is misspelled or ambiguous, or a parameter is unknown or repeated (400); another
+        restore is running, the cluster waits for `/rebuild`, the current state did not become restorable within 30
+        seconds, or the state cannot be proven (409); or the archive is damaged (500).
       content:
         application/json: {schema: {$ref: "#/components/schemas/HistoryError"}}
         text/plain: {schema: {type: string}}
     ActivityError:
-      description: The ID is missing (400), unknown (404) or cannot be canceled (409), or a node is unavailable (503).
+      description: >-
+        The ID is missing (400); it is unknown, or the leader has already decided the outcome of the write (404); its
+        statement cannot be canceled or has just finished (409); or a node is unavailable (503).
       content:
         application/json: {schema: {$ref: "#/components/schemas/Error"}}
         text/plain: {schema: {type: string}}
@@ -2216,6 +2258,7 @@ components:
         - ["CREATE TABLE t(v)", ["INSERT INTO t VALUES(?)", 1], ["INSERT INTO t VALUES(:v)", {v: text}]]
     SqlResponse:
       type: object
+      description: Fields appear in this order, also in a result.
       required: [results]
       properties:
         results: {type: array, items: {$ref: "#/components/schemas/Result"}}
@@ -2237,11 +2280,15 @@ components:
             - {type: array, items: {type: string}}
             - {type: object, additionalProperties: {type: string}}
         values: {type: array, items: {type: array, items: {}}}
-        rows: {type: [array, "null"], items: {type: object}, description: Replaces `values` with `associative`.}
+        rows:
+          type: [array, "null"]
+          items: {type: object}
+          description: Replaces `values` with `associative`. The keys are sorted. It is null for a write on /db/request.
         more: {type: boolean, description: The rows were truncated to `max_rows`.}
         undeclared_blobs:
           {type: array, items: {type: integer}, description: The columns that have `blob` from their first value.}
         error: {type: string}
+        code: {type: string, description: "`RESPONSE_TOO_LARGE` for such a query with `undeclared_blobs`."}
         line: {type: integer, description: The line of a dump on which the failed statement begins.}
         time: {type: number, format: double, description: Seconds.}
     SessionResponse:
@@ -2252,7 +2299,7 @@ components:
         statements: {type: array, items: {$ref: "#/components/schemas/SessionStatement"}}
         session: {type: string, description: The token for the next request.}
         transaction: {type: string, enum: [none, open, aborted]}
-        reason: {type: string, description: Why the transaction was aborted.}
+        reason: {type: string, description: "Why it is aborted, which may be a `COMMIT` with an unknown outcome."}
         session_after: {type: string, description: The token for after a READ COMMITTED transaction that has no lock.}
         replay_context: {type: string, description: "With `replayable`, for a replay of this request."}
         feature_version: {type: integer, description: "With `request_number`, that of the database."}
@@ -2298,15 +2345,15 @@ components:
 
     ChangeMessage:
       type: object
-      description: A message without `seq` is a heartbeat. docs/reference/changes.md describes the fields.
+      description: A message without `seq` is a heartbeat. docs/reference/changes.md says when a `reset` is sent.
       required: [index]
       properties:
         id: {type: string, description: The position from which to resume.}
-        index: {$ref: "#/components/schemas/Index"}
-        seq: {type: integer, format: int64}
-        more: {type: boolean}
+        index: {$ref: "#/components/schemas/Index", description: The index of the Raft log entry.}
+        seq: {type: integer, format: int64, description: "The part of that entry, from 0. It can have gaps."}
+        more: {type: boolean, description: More messages with this `index` follow.}
         reset: {type: string, description: Why the subscriber must read the tables again.}
-        schema: {type: boolean}
+        schema: {type: boolean, description: "A schema object was created, altered or dropped."}
         commit_timestamp: {type: integer, format: int64, description: Unix milliseconds.}
         events: {type: array, items: {$ref: "#/components/schemas/RowChange"}}
     RowChange:
@@ -2315,10 +2362,12 @@ components:
       properties:
         op: {type: string, enum: [INSERT, UPDATE, DELETE]}
         table: {type: string}
-        old_row_id: {type: integer, format: int64}
-        new_row_id: {type: integer, format: int64}
-        before: {type: object}
-        after: {type: object}
+        old_row_id: {type: integer, format: int64, description: Absent if it is 0 or the table is `WITHOUT ROWID`.}
+        new_row_id: {type: integer, format: int64, description: Likewise.}
+        before:
+          type: object
+          description: The whole row, sorted by column name. Generated columns are included if they are `STORED`.
+        after: {type: object, description: Likewise.}
     ChangesGone:
       type: object
       required: [error, first_index, last_index]
@@ -2425,7 +2474,11 @@ components:
         restores: {type: array, description: Oldest first., items: {$ref: "#/components/schemas/PastRestore"}}
         error: {type: string, description: Why archiving fails; empty while it works.}
         damage: {type: string, description: Present if a missing or corrupt file makes some past states unrestorable.}
-        needs_timeline_id: {type: boolean, description: Present if a restore of a lost cluster must name `timeline`.}
+        needs_timeline_id:
+          type: boolean
+          description: >-
+            Present if a restore of a lost cluster must name `timeline`, because the archive also has one that is
+            unreadable or from another cluster.
         verify:
           type: object
           description: Present with `-history-verify-int`, once the database has been written.
@@ -2515,10 +2568,13 @@ components:
           uniqueItems: true
     Database:
       type: object
+      description: >-
+        It serves requests only while its `state` is `ready` and it is not `restoring`. `voters`, `moving`, `leader` and
+        `bytes` can be a few seconds old.
       required: [name, id, state, nodes, voters, moving, leader, bytes, max_bytes, replicas, pinned]
       properties:
         name: {type: string}
-        id: {type: string, pattern: "^[0-9a-f]{16}$"}
+        id: {type: string, pattern: "^[0-9a-f]{16}$", description: Never used again.}
         state: {type: string, enum: [creating, ready, recovering, lost, dropping]}
         nodes: {type: array, items: {type: string}, description: The nodes that should store it.}
         voters: {type: array, items: {type: string}, description: The nodes that vote in it now.}
@@ -2542,7 +2598,7 @@ components:
       properties:
         id: {type: string}
         addr: {type: string, description: The Raft address.}
-        api_addr: {type: string, description: The HTTP URL.}
+        api_addr: {type: string, description: "The HTTP URL, if the node has responded."}
         version: {type: string}
         voter: {type: boolean}
         reachable: {type: boolean}
@@ -2556,6 +2612,164 @@ components:
       properties:
         nodes: {type: array, items: {$ref: "#/components/schemas/Node"}}
     NodesById: {type: object, additionalProperties: {$ref: "#/components/schemas/Node"}}
+    Status:
+      type: object
+      description: |
+        Keys are sorted by name. Besides the properties below, it has these:
+        - `build.{version, commit, build_time, compiler_toolchain}`, `node.{start_time, current_time, uptime}`: The
+          binary and its process.
+        - `os.*`, `runtime.*`, `network.interfaces.*`: The process and its machine. `runtime.num_goroutine` is the
+          number of threads.
+        - `findings`: The findings about the cluster, in the status of `main`; null if the `status` permission names
+          databases.
+        - `last_backup_time`: When a backup was last downloaded through this node.
+        - `otlp_metrics`: The OpenTelemetry exporter; present with `-otlp-endpoint`.
+      properties:
+        cluster:
+          type: object
+          description: |
+            - `addr`, `api_addr`, `https`: The advertised addresses. `https` is the string `"true"` or `"false"`.
+        http:
+          type: object
+          description: |
+            - `bind_addr`, `auth`, `allow_origin`, `tls`, `queue`, `cluster`: The HTTP server.
+              `queue._default.sequence_number` identifies the last queued write that was written.
+        mux:
+          type: object
+          description: |
+            - `addr`, `tls`: The Raft port.
+        memory:
+          type: object
+          description: |
+            - `limit`, `capacity`, `work`, `buffers`, `peak`, `other`: In bytes: the limit, the budget, its two kinds of
+              reservation, their highest sum, and other uses such as open transactions.
+            - `waiting`, `waits`, `refusals`: As the metrics.
+        hrana:
+          type: object
+          description: |
+            - `streams`, `websockets`: The streams of libSQL clients on this node, and their authenticated WebSockets.
+        store:
+          type: object
+          description: |
+            It is `{"open":false}` until the database is open. Then `open` is `{}`.
+            - `ready`, `node_id`, `addr`, `dir`, `dir_size`: Readiness, identity, Raft address and data directory. For
+              `main`, `dir_size` includes the other databases and the trash, but not the disk reserve.
+            - `leader.{node_id, addr}`: The leader as this node knows it; empty if there is none.
+            - `nodes[].{id, addr, suffrage}`: The members. `suffrage` is `voter` or `nonvoter`.
+            - `fsm_index`, `fsm_term`, `fsm_update_time`: The last applied entry.
+            - `db_applied_index`: The last entry that changed the database.
+            - `apply.stalled`: `true` once one entry has blocked all others for 5 s.
+            - `apply.{index, statement, elapsed}`: A long-running entry. The statement is shown without values. Index 0
+              is the trial run of a write with `db_timeout`.
+            - `apply.{held, waiting}`: Whether the entry needs the leader's decision to commit, and whether this node
+              has finished it and is waiting for that decision.
+            - `apply_error`, `raft_error`: Present if the node has stopped applying entries, or Raft has stopped, with
+              the reason.
+            - `raft.{state, term, commit_index, applied_index, last_log_index, last_snapshot_index, fsm_pending,
+              num_peers, voter, log_size}`: The state of Raft and its log, as in the metrics.
+            - `raft.last_contact`: On a follower, the time since the last contact with the leader, or `never`. On the
+              leader, the number 0.
+            - `raft.{latest_configuration, transport, config}`: Raft's membership and settings.
+            - `transactions.{open, reading, oldest}`: Open interactive transactions, how many of them hold a snapshot,
+              and the age of the oldest.
+            - `transactions.{writing, waiting_to_write, writes_held_back}`: Whether a transaction holds the write lock,
+              and how many transactions and single writes are waiting for it or for a table.
+            - `transactions.{row_locks, waiting_for_rows}`: The rows and keys that have row locks, and the statements
+              that wait for them.
+            - `transactions.{row_waits, deadlocks}`: Such waits since the start, and those that failed their
+              transaction.
+            - `transactions.waiting_to_commit`: Concurrent transactions whose `COMMIT` is queued for validation.
+            - `transactions.{committed, rolled_back, timed_out, lost, refused, conflicts, busy, moved, fallbacks,
+              validated, batches}`: Counts since startup, as in the transaction metrics.
+            - `integrity.{state, reason}`: `serving`, or `quarantined` with the reason.
+            - `integrity.{index, chain, engine}`: The hash of all changes up to `index`, and the fingerprint of the SQL
+              engine. Nodes compare these.
+            - `integrity.scrub.{index, bytes, total, hash}`: The progress and result of the latest hash of the whole
+              database.
+            - `snapshot_store.snapshots[]`: Snapshots, named `TERM-INDEX-MILLISECONDS`.
+            - `load`, `fetches`: The progress of database files that this node is receiving.
+            - `sqlite3.{version, path, size, wal_size, db_size, compile_options, mem_stats, pragmas, conn_pool_stats}`:
+              SQLite and its files.
+            - `db_conf.fk_constraints`: Whether foreign keys are enforced.
+            - `{apply,heartbeat,election,commit}_timeout`, `snapshot_interval`, `snapshot_threshold`, `trailing_logs`,
+              `reap_timeout`, `reap_read_only_timeout`: The configured values.
+        databases:
+          type: object
+          description: |
+            Present if there is one besides `main`. It is `{"hidden":true}` without plain `status` or `all`.
+            - `count`, `count_max`, `open`, `open_max`: The number of databases besides `main` in the cluster and on
+              this node, and their limits.
+            - `unlisted`: The IDs of directories on this node that the catalog does not list.
+            - `by_name.NAME`: The keys of `database` for each database, including `main`.
+        database:
+          type: object
+          description: |
+            Present under `/d/NAME`.
+            - `name`, `id`, `state`, `nodes`, `voters`, `moving`, `leader`, `bytes`, `max_bytes`: As in `GET
+              /databases/NAME`, according to this node. Without a leader, `voters` lists the intended ones. `leader` and
+              `bytes` are absent if unknown.
+            - `down`: Those of its nodes that have stopped reporting to the leader of `main`; absent if unknown.
+            - `error`: Why this node's copy has failed; empty if it works, and absent if there is no copy.
+            - `copy.{is_leader, quarantined, applied_index, lag_entries, apply_running_seconds}`: This node's copy,
+              while it is open.
+            - `copy.{auto_backups, history, cdc}`: The `error` of each feature that is enabled, and
+              `history.unrestorable_seconds`. If `auto_backups` or `history` fails only to save the list of databases,
+              its `catalog_error` has the reason.
+        auto_backups:
+          type: object
+          description: |
+            - `upload_destination`, `upload_interval`: The settings of `-auto-backup`.
+            - `last_upload_time`, `last_upload_duration`, `last_upload_name`, `last_upload_bytes`, `last_index`: The
+              last upload by this process. `last_index` is a string.
+            - `under_way.{bytes, of}`: The progress of a running upload.
+            - `last_success_time`: When the newest data was last known to be backed up.
+            - `catalog.{version, archived_version, error}`: In `main`, if there are other databases: whether the leader
+              has saved their list.
+            - `users`: The same for the users that the cluster keeps.
+            - `storage`: In `main`: whether this node reaches the same storage as the others.
+            - `error`: Why the last attempt failed; empty after a success.
+        history:
+          type: object
+          description: |
+            Present with `-history`.
+            - `destination`, `interval`, `keep`, `encrypted`: The settings, without credentials or keys.
+            - `leader`, `timeline`, `error`: Whether this node archives, the timeline's ID, and why archiving fails, if
+              it does.
+            - `archived_index`, `restorable_index`, `unrestorable_seconds`, `segments`, `bases`: As the metrics of these
+              names.
+            - `catalog`, `users`, `storage`: As for `auto_backups`.
+        changes:
+          type: object
+          description: |
+            - `listeners`, `sent_bytes`: This node's change stream subscribers, and the bytes sent since startup.
+            - `cut_off`, `resets`: Subscribers that were disconnected for not reading, and resets caused by missing or
+              wrong changes.
+        cdc:
+          type: object
+          description: |
+            - `sink`, `service_id`, `node_id`, `dir`: The settings of `-cdc-config`, without passwords.
+            - `is_leader`, `highwater_mark`: Whether this node delivers the changes, and the log index up to which they
+              are delivered.
+            - `fifo.{has_next, length}`: Log entries that the leader has not processed yet.
+            - `failed_tries`, `error`: Failed attempts to deliver the current batch.
+            - `uncaptured_tables`: On the leader, the selected virtual tables and views.
+        journal:
+          type: object
+          description: |
+            - `on`, `first_index`, `newest_index`, `bytes`, `delivered_index`, `dropped`: As the change log metrics.
+        disco:
+          type: object
+          description: |
+            - `mode`, `name`: The settings of `-disco-mode`.
+            - `last_contact`, `last_error`: When DNS, Consul or etcd last responded, and the error since then.
+            - `port`, `service`, `dns_name:`, `last_addresses`: For `dns` and `dns-srv`: the lookup and its last result.
+            - `register_interval`, `report_interval`: For `consul-kv` and `etcd-kv`: how often the key is checked, in
+              nanoseconds.
+        extensions:
+          type: object
+          description: |
+            - `dir`, `names`: The SQLite extensions in use.
+            - `next`: The extensions that this node was started with, while they wait for the other nodes.
     ReapResponse:
       type: object
       required: [snapshots_reaped, wals_checkpointed]
@@ -2568,8 +2782,8 @@ components:
       properties:
         apply_rules: {type: integer, description: The cluster's feature version.}
         nodes: {type: array, items: {$ref: "#/components/schemas/NodeConsistency"}}
-        agreed_index: {$ref: "#/components/schemas/Index"}
-        agreed_scrub_index: {$ref: "#/components/schemas/Index"}
+        agreed_index: {$ref: "#/components/schemas/Index", description: The newest write on which a majority agrees.}
+        agreed_scrub_index: {$ref: "#/components/schemas/Index", description: The same for a full comparison.}
         alarm: {type: string, description: Why the nodes cannot resolve a divergence without an operator.}
         upgrade:
           type: object
@@ -2624,14 +2838,24 @@ components:
       type: object
       required: [id, node, sql, state, elapsed_ms, can_cancel]
       properties:
-        id: {type: string, description: The ID for /activity/cancel.}
+        id: {type: string, description: The ID for /activity/cancel. It is never used again.}
         node: {type: string}
         user: {type: string}
         sql: {type: string, description: The statement without its values.}
         state: {type: string, enum: [running, waiting]}
-        waits_for: {type: string, enum: [read_pool, write_lock, log, apply, leader]}
-        elapsed_ms: {type: integer, format: int64}
-        index: {$ref: "#/components/schemas/Index"}
+        waits_for:
+          type: string
+          enum: [read_pool, write_lock, log, apply, leader]
+          description: >-
+            A read thread or connection (`read_pool`), an interactive transaction (`write_lock`), its own entry (`log`),
+            earlier writes because of its read consistency level (`apply`), or the leader's decision about a long write
+            (`leader`).
+        elapsed_ms:
+          type: integer
+          format: int64
+          description: >-
+            Since it started. For a waiting one since its request arrived, and with `index` since the entry started.
+        index: {$ref: "#/components/schemas/Index", description: The log entry that is being applied.}
         position: {type: integer, description: "Its position in the request, counted from 1."}
         of: {type: integer, description: The number of statements in the request.}
         can_cancel: {type: boolean}
@@ -2640,15 +2864,15 @@ components:
       type: object
       required: [id, node, sql, state, elapsed_ms, write_lock]
       properties:
-        id: {type: string, description: The ID for /activity/cancel.}
+        id: {type: string, description: The ID for /activity/cancel. It is not valid for `tx`.}
         node: {type: string}
         user: {type: string}
         sql: {type: string, description: Its current or most recent statement.}
         state: {type: string, enum: [idle, running, waiting, committing]}
         elapsed_ms: {type: integer, format: int64}
-        write_lock: {type: boolean}
-        row_locks: {type: boolean}
-        blocked_by: {type: string}
+        write_lock: {type: boolean, description: Whether it holds the write lock.}
+        row_locks: {type: boolean, description: Whether it uses row locks instead.}
+        blocked_by: {type: string, description: The `id` of a transaction that holds its row or waits ahead of it.}
     ActivityNode:
       type: object
       required: [id, responded]
@@ -2672,10 +2896,10 @@ components:
         sql: {type: string}
         calls: {type: integer, format: int64}
         errors: {type: integer, format: int64}
-        rows: {type: integer, format: int64}
+        rows: {type: integer, format: int64, description: "Those changed, or else those returned."}
         total_us: {type: integer, format: int64}
         mean_us: {type: integer, format: int64}
-        p95_us: {type: integer, format: int64}
+        p95_us: {type: integer, format: int64, description: The highest of any node.}
         max_us: {type: integer, format: int64}
     Canceled:
       type: object
