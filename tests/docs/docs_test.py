@@ -279,7 +279,27 @@ def variable_table():
     return "\n".join(rows) + "\n"
 
 
+def command_table():
+    """What the shell's `.help` says, as a table for each task."""
+    with Cluster(1) as cluster:
+        cluster.start()
+        shell = os.path.join(os.path.dirname(harness.BINARY), "rqlite")
+        environment = {"RQLITE_HOST": "http://%s" % cluster.nodes[0].http_addr, "HOME": cluster.base}
+        said = subprocess.check_output([shell, "-e", ".help"], env=environment, stdin=subprocess.DEVNULL, text=True)
+    # The text begins in column 36, after a long usage on the next line.
+    command = re.compile(r"^  (\..*(?=\n {36})|\..{32})\s+(.*)$", re.M)
+    rows = []
+    for task, commands in re.findall(r"^(\S.*):\n((?:  .*\n)+)", said, re.M):
+        rows += ["| %s | Effect |" % task, "|---|---|"]
+        for usage, text in command.findall(commands):
+            rows.append("| `%s` | %s |" % (usage.strip().replace("|", "\\|"), text))
+        rows.append("")
+    assert sum(row.startswith("| `") for row in rows) == said.count("\n  .") > 0, said
+    return "\n".join(rows) + "\n"
+
+
 TABLES = {
+    "commands": ("docs/reference/shell.md", command_table),
     "flags": ("docs/reference/configuration.md", flag_table),
     "variables": ("docs/reference/status.md", variable_table),
 }
