@@ -15,7 +15,7 @@ TEST(Metrics, HaveEveryNameOfTheReferenceFromTheStartWithZero) {
       if (map != "proof" && map != "process" && name != "num_disk_failures" && name != "last_success_time") ++names;
     }
   EXPECT_EQ(metrics.maps().size(), 17u);
-  EXPECT_EQ(names, 213u);
+  EXPECT_EQ(names, 215u);
 }
 
 TEST(Metrics, GiveTheSameCounterForTheSameName) {
