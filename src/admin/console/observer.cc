@@ -71,9 +71,9 @@ void Observer::look_at_counters() {
 }
 
 void Observer::look_at_snapshots() {
-  const store::Store* const store = node_.store_if_open();
+  store::Store* const store = node_.store_if_open();
   if (store == nullptr) return;
-  const Index now = store->keeper_facts().index;
+  const Index now = store->keeper().facts().index;
   if (now > std::exchange(snapshot_, now) && !first_)
     events_.add("snapshot", node_.identity().node_id + " took a snapshot at index " + std::to_string(now.value));
 }

@@ -1,15 +1,11 @@
 #include "console/sampler.h"
 
-#include <sys/resource.h>
-#include <sys/stat.h>
-
 #include <algorithm>
-#include <condition_variable>
+#include <future>
 #include <memory>
-#include <mutex>
-#include <optional>
 
 #include "base/this_process.h"
+#include "store/node_state.h"
 
 namespace rq::console {
 namespace {
@@ -17,11 +13,6 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr auto kViewTime = milliseconds(100);  // a raft thread that hangs at a disk is no reason to hang here
-
-std::uint64_t file_bytes(const std::string& path) {
-  struct stat info {};
-  return ::stat(path.c_str(), &info) == 0 ? static_cast<std::uint64_t>(info.st_size) : 0;
-}
 
 template <class Duration>
 std::uint32_t in_ms(Duration time) {
@@ -43,20 +34,10 @@ void add(Histogram::Snapshot& sum, const Histogram::Snapshot& more) {
 }
 
 replica::View view_of(store::Store& store) {
-  struct Answer {
-    std::mutex mutex;  // guards view
-    std::condition_variable came;
-    std::optional<replica::View> view;
-  };
-  const auto answer = std::make_shared<Answer>();
-  store.fresh_raft_view([answer](const replica::View& view) {
-    const std::lock_guard lock(answer->mutex);
-    answer->view = view;
-    answer->came.notify_all();
-  });
-  std::unique_lock lock(answer->mutex);
-  if (answer->came.wait_for(lock, kViewTime, [&] { return answer->view.has_value(); })) return *answer->view;
-  return store.raft_view();
+  const auto promise = std::make_shared<std::promise<replica::View>>();
+  std::future<replica::View> fresh = promise->get_future();
+  store.fresh_raft_view([promise](const replica::View& view) { promise->set_value(view); });
+  return fresh.wait_for(kViewTime) == std::future_status::ready ? fresh.get() : store.raft_view();
 }
 
 }  // namespace
@@ -102,55 +83,43 @@ void Sampler::put_requests(pb::Sample& out) {
   out.set_queue(static_cast<std::uint32_t>(api_.queue().waiting()));
 }
 
-void Sampler::put_process(pb::Sample& out) {
-  out.set_memory(memory_in_use().resident);
-  rusage usage{};
-  ::getrusage(RUSAGE_SELF, &usage);
-  const auto microseconds = [](const timeval& time) {
-    return static_cast<std::uint64_t>(time.tv_sec) * 1'000'000 + static_cast<std::uint64_t>(time.tv_usec);
-  };
-  out.set_cpu(rate("cpu", microseconds(usage.ru_utime) + microseconds(usage.ru_stime)) / 1'000'000);
-}
-
-void Sampler::put_store(pb::Sample& out, store::Store& store) {
-  const executor::Status status = store.apply_status();
-  out.set_durable(status.durable.value);
-  out.set_db_bytes(file_bytes(store.database_path()));
-  out.set_wal_bytes(status.wal_bytes);
-  out.set_log_bytes(store.raft_status().log_bytes);
-  if (const auto free = store.disk().free_bytes(store.data_dir())) out.set_disk_free(*free);
-  const store::Keeper::Facts kept = store.keeper_facts();
+void Sampler::put_store(pb::Sample& out, const store::NodeState& state) {
+  out.set_durable(state.apply.durable.value);
+  out.set_db_bytes(state.file_bytes);
+  out.set_wal_bytes(state.apply.wal_bytes);
+  out.set_log_bytes(state.raft.log_bytes);
+  const store::Keeper::Facts& kept = state.snapshot;
   out.set_has_snapshot(kept.index.value != 0);
   if (kept.index.value != 0) out.set_snapshot_age_s(in_ms(node_.clock().wall() - kept.taken) / 1000);
-  const replica::Stats& stats = store.raft_stats();
+  const replica::Stats& stats = state.raft_stats;
   out.set_writes(rate("writes", static_cast<std::uint64_t>(stats.proposals.value())));
   put(*out.mutable_fsync_us(), since_last("fsync", stats.fsync.snapshot()));
   put(*out.mutable_commit_us(), since_last("commit", stats.commit.snapshot()));
 }
 
-void Sampler::put_raft(pb::Sample& out, store::Store& store) {
-  const replica::View view = view_of(store);
-  const store::RaftStatus status = store.raft_status();
+void Sampler::put_raft(pb::Sample& out, const store::NodeState& state) {
+  using Role = store::NodeState::Role;
+  const replica::View& view = state.view;
+  const store::RaftStatus& status = state.raft;
   const SteadyTime now = node_.clock().now();
   const bool leads = view.role == raft::Role::Leader;
-  const bool asks = view.role == raft::Role::Candidate || view.role == raft::Role::PreCandidate;
-  out.set_role(view.broken ? pb::Sample::STOPPED
-               : leads     ? pb::Sample::LEADER
-               : asks      ? pb::Sample::CANDIDATE
-                           : pb::Sample::FOLLOWER);
+  out.set_role(state.role() == Role::Shutdown    ? pb::Sample::STOPPED
+               : state.role() == Role::Leader    ? pb::Sample::LEADER
+               : state.role() == Role::Candidate ? pb::Sample::CANDIDATE
+                                                 : pb::Sample::FOLLOWER);
   out.set_term(view.term.value);
   out.set_leader(view.leader.value);
   if (const auto vote = node_.sent().last_vote(); vote.term == view.term) out.set_voted_for(vote.for_whom.value);
   out.set_applied(status.applied.value);
   out.set_commit(status.commit.value);
   out.set_first(status.log_first.value);
-  out.set_last(std::max(view.last_index.value, out.commit()));
+  out.set_last(state.last_index().value);
   if (const auto contact = status.leader_contact; contact && !leads) {
     out.set_has_contact(true);
     out.set_contact_ms(in_ms(now - *contact));
   }
-  const auto sealed = store.last_appended();
-  if (out.applied() < out.commit() && sealed) out.set_apply_lag_ms(in_ms(node_.clock().wall() - *sealed));
+  if (out.applied() < out.commit() && state.last_appended != WallTime())
+    out.set_apply_lag_ms(in_ms(node_.clock().wall() - state.last_appended));
   if (status.running) out.set_applying_ms(in_ms(status.running->elapsed));
   if (!leads) return;
   for (const raft::PeerStatus& peer : view.peers) {
@@ -188,11 +157,14 @@ pb::Sample Sampler::take() {
   pb::Sample out;
   out.set_wall_ms(unix_ms(node_.clock().wall()));
   put_requests(out);
-  put_process(out);
+  out.set_memory(memory_in_use().resident);
+  out.set_cpu(rate("cpu", static_cast<std::uint64_t>(cpu_time().count())) / 1'000'000);
   put_messages(out);
   if (store::Store* const store = node_.store_if_open()) {
-    put_store(out, *store);
-    put_raft(out, *store);
+    const store::NodeState state = store->state(store::Detail::Files, view_of(*store));
+    put_store(out, state);
+    put_raft(out, state);
+    if (const auto free = store->disk().free_bytes(store->data_dir())) out.set_disk_free(*free);
   }
   return out;
 }

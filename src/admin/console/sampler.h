@@ -27,9 +27,8 @@ class Sampler {
   float rate(std::string name, std::uint64_t total);
   Histogram::Snapshot since_last(std::string name, const Histogram::Snapshot& total);
   void put_requests(pb::Sample& out);
-  void put_process(pb::Sample& out);
-  void put_store(pb::Sample& out, store::Store& store);
-  void put_raft(pb::Sample& out, store::Store& store);
+  void put_store(pb::Sample& out, const store::NodeState& state);
+  void put_raft(pb::Sample& out, const store::NodeState& state);
   void put_messages(pb::Sample& out);
 
   database::Node& node_;

@@ -1,8 +1,6 @@
 #include "ops/metrics_page.h"
 
 #include <sqlite3.h>
-#include <sys/resource.h>
-#include <sys/stat.h>
 
 #include <algorithm>
 #include <array>
@@ -17,16 +15,12 @@
 #include "ops/exposition.h"
 #include "ops/findings_page.h"
 #include "ops/status.h"
-#include "transaction/transactions.h"
+#include "store/node_state.h"
 
 namespace rq::ops {
 namespace {
 
 double seconds(std::chrono::nanoseconds time) { return std::chrono::duration<double>(time).count(); }
-std::uint64_t file_bytes(const std::string& path) {
-  struct stat info {};
-  return ::stat(path.c_str(), &info) == 0 ? static_cast<std::uint64_t>(info.st_size) : 0;
-}
 std::string_view flag(bool value) { return value ? "true" : "false"; }
 
 void put_process(Exposition& out, const MetricsSources& sources) {
@@ -36,12 +30,7 @@ void put_process(Exposition& out, const MetricsSources& sources) {
              {{"version", version}, {"commit", sources.commit}, {"sqlite_version", sqlite3_libversion()}});
   out.gauge("process_start_time_seconds", "Start time of the process, in seconds since the Unix epoch.",
             seconds(sources.started.time_since_epoch()));
-  rusage usage{};
-  ::getrusage(RUSAGE_SELF, &usage);
-  const auto total = [](const timeval& user, const timeval& system) {
-    return static_cast<double>(user.tv_sec + system.tv_sec) + static_cast<double>(user.tv_usec + system.tv_usec) * 1e-6;
-  };
-  out.counter("process_cpu_seconds_total", "User and system CPU time used.", total(usage.ru_utime, usage.ru_stime));
+  out.counter("process_cpu_seconds_total", "User and system CPU time used.", seconds(cpu_time()));
   const Memory memory = memory_in_use();
   out.gauge("process_resident_memory_bytes", "Resident memory size.", memory.resident);
   out.gauge("process_virtual_memory_bytes", "Virtual memory size.", memory.address_space);
@@ -113,15 +102,14 @@ void put_queue(Exposition& out, const http::WriteQueue& queue) {
   out.gauge("rqlite_queue_capacity", "Capacity of the write queue.", std::uint64_t{queue.options().capacity});
 }
 
-void put_raft(Exposition& out, const MetricsSources& sources, const store::Store& store, const replica::View& view) {
-  const store::RaftStatus status = store.raft_status();
+void put_raft(Exposition& out, const MetricsSources& sources, const store::NodeState& state) {
+  const replica::View& view = state.view;
+  const store::RaftStatus& status = state.raft;
   const SteadyTime now = sources.node.clock().now();
-  const bool leads = view.role == raft::Role::Leader && !view.broken;
-  const bool candidate = view.role == raft::Role::Candidate || view.role == raft::Role::PreCandidate;
-  const std::string_view state = view.broken ? "Shutdown" : leads ? "Leader" : candidate ? "Candidate" : "Follower";
+  const bool leads = state.role() == store::NodeState::Role::Leader;
   out.gauge("rqlite_raft_state", "1 for this node's current Raft state, 0 for the others.");
-  for (const std::string_view name : {"Leader", "Follower", "Candidate", "Shutdown"})
-    out.sample(std::uint64_t{name == state}, {{"state", name}});
+  for (const std::string_view name : store::NodeState::kRoleNames)
+    out.sample(std::uint64_t{name == state.role_name()}, {{"state", name}});
   out.gauge("rqlite_raft_is_leader", "Whether this node is the leader.", std::uint64_t{leads});
   out.gauge("rqlite_raft_has_leader", "Whether this node knows the current leader.",
             std::uint64_t{static_cast<bool>(view.leader)});
@@ -133,8 +121,7 @@ void put_raft(Exposition& out, const MetricsSources& sources, const store::Store
   out.gauge("rqlite_raft_term", "Current Raft term.", view.term.value);
   out.gauge("rqlite_raft_commit_index", "Index of the last log entry known to be committed.", status.commit.value);
   out.gauge("rqlite_raft_applied_index", "Index of the last log entry applied to the database.", status.applied.value);
-  out.gauge("rqlite_raft_last_log_index", "Index of the last log entry.",
-            std::max(view.last_index, status.commit).value);
+  out.gauge("rqlite_raft_last_log_index", "Index of the last log entry.", state.last_index().value);
   const std::uint64_t first = status.log_first.value;
   out.gauge("rqlite_raft_last_snapshot_index", "Index of the last entry removed by log compaction.",
             first > 0 ? first - 1 : 0);
@@ -151,7 +138,7 @@ void put_raft(Exposition& out, const MetricsSources& sources, const store::Store
     out.gauge("rqlite_raft_last_contact_seconds", "Follower: time since the last contact with the leader.",
               seconds(now - *contact));
   out.gauge("rqlite_raft_healthy", "0 if Raft or the apply thread has stopped on this node, otherwise 1.",
-            std::uint64_t{!view.broken && !status.apply_error && !store.log_is_full()});
+            std::uint64_t{!view.broken && !status.apply_error && !state.log_is_full});
 
   out.gauge("rqlite_raft_peer_lag_entries", "Leader: log entries not yet replicated to a peer.");
   const auto each_peer = [&](const auto& tell) {
@@ -179,8 +166,8 @@ void put_raft(Exposition& out, const MetricsSources& sources, const store::Store
     out.sample(std::int64_t{pool.open}, {{"addr", pool.addr}});
 }
 
-void put_stages(Exposition& out, const store::Store& store) {
-  const replica::Stats& stats = store.raft_stats();
+void put_stages(Exposition& out, const store::NodeState& state) {
+  const replica::Stats& stats = state.raft_stats;
   out.histogram("rqlite_raft_queue_seconds",
                 "Leader: time from the arrival of a write until it is batched into a log entry.");
   out.times(stats.queue);
@@ -207,14 +194,14 @@ void put_stages(Exposition& out, const store::Store& store) {
               stats.expired.value());
   out.histogram("rqlite_sql_read_seconds",
                 "Execution time of read requests, by where they ran: network thread, read pool or Raft log.");
-  out.times(store.read_times().inline_reads, {{"where", "net"}});
-  out.times(store.read_times().pool_reads, {{"where", "pool"}});
-  out.times(store.read_times().strong_reads, {{"where", "log"}});
-  out.counter("rqlite_slow_queries_total", "Requests that took longer than -slow-query-log.", store.slow_requests());
+  out.times(state.read_times.inline_reads, {{"where", "net"}});
+  out.times(state.read_times.pool_reads, {{"where", "pool"}});
+  out.times(state.read_times.strong_reads, {{"where", "log"}});
+  out.counter("rqlite_slow_queries_total", "Requests that took longer than -slow-query-log.", state.slow_requests);
 }
 
-void put_transactions(Exposition& out, const store::Store& store) {
-  const transaction::Transactions::Stats stats = store.transactions().stats();
+void put_transactions(Exposition& out, const store::NodeState& state) {
+  const transaction::Transactions::Stats& stats = state.transactions;
   out.gauge("rqlite_transactions_open", "Interactive transactions open on this node.",
             static_cast<std::uint64_t>(stats.open));
   out.counter("rqlite_transactions_total", "Finished interactive transactions, by outcome.");
@@ -238,22 +225,20 @@ void put_transactions(Exposition& out, const store::Store& store) {
   out.counter("rqlite_exclusive_locks_total",
               "Requests for the exclusive lock of a database with row locks, by reason.");
   for (std::size_t reason = 0; reason < transaction::ExclusiveUses::kReasons.size(); ++reason)
-    out.sample(store.row_locks().exclusive_uses().count(reason),
-               {{"reason", transaction::ExclusiveUses::kReasons.at(reason).name}});
+    out.sample(state.exclusive_locks.at(reason), {{"reason", transaction::ExclusiveUses::kReasons.at(reason).name}});
   out.counter("rqlite_writes_held_back_total",
               "Writes that waited for an interactive transaction to release the write lock.",
               stats.gate.held_back_ever);
 }
 
-void put_database(Exposition& out, const store::Store& store) {
-  const std::string path = store.database_path();
-  const store::DatabaseFacts facts = store.database_facts();
+void put_database(Exposition& out, const store::NodeState& state) {
+  const store::DatabaseFacts& facts = state.database;
   out.gauge("rqlite_db_bytes", "Database size: page count times page size.",
             std::int64_t{facts.page_count * facts.page_size});
-  out.gauge("rqlite_db_file_bytes", "Size of the database file.", file_bytes(path));
-  out.gauge("rqlite_db_wal_bytes", "Size of SQLite's WAL file.", file_bytes(path + "-wal"));
+  out.gauge("rqlite_db_file_bytes", "Size of the database file.", state.file_bytes);
+  out.gauge("rqlite_db_wal_bytes", "Size of SQLite's WAL file.", state.wal_file_bytes);
   out.gauge("rqlite_db_freelist_pages", "Unused pages of the database.", std::int64_t{facts.freelist_count});
-  const executor::Status status = store.apply_status();
+  const executor::Status& status = state.apply;
   out.gauge("rqlite_db_wal_used_bytes", "Size of the part of SQLite's WAL that is not yet checkpointed.",
             status.wal_bytes);
   out.counter("rqlite_db_checkpoints_total", "Checkpoints of SQLite's WAL.", status.checkpoints);
@@ -266,14 +251,13 @@ void put_database(Exposition& out, const store::Store& store) {
   out.sample(status.chain & 0xffffffffu, {{"half", "low"}});
   out.gauge("rqlite_effect_chain_index", "Index of the last log entry included in rqlite_effect_chain.",
             status.applied.value);
-  const store::Scrubber::State scrub = store.integrity().scrubber().newest();
   out.gauge("rqlite_effect_quarantined",
             "1 if this node's database has diverged from the majority and is quarantined.",
-            std::uint64_t{store.integrity().quarantined()});
+            std::uint64_t{state.quarantine_reason.has_value()});
   out.gauge("rqlite_effect_scrub_index",
             "Log index of the latest or running full consistency check; 0 if there was none since startup.",
-            scrub.index.value);
-  const sql::ReadPool::Stats pool = store.pool_stats();
+            state.scrub.index.value);
+  const sql::ReadPool::Stats& pool = state.read_pool;
   out.gauge("rqlite_db_read_connections", "Open connections in the read pool.", std::uint64_t{pool.connections});
   out.gauge("rqlite_db_read_connections_busy", "Read connections in use.", std::uint64_t{pool.busy});
   out.gauge("rqlite_db_reads_waiting", "Reads waiting for a thread of the read pool.", std::uint64_t{pool.waiting});
@@ -367,10 +351,11 @@ std::string metrics_text(const MetricsSources& sources, const std::optional<repl
   if (store != nullptr && view) {
     out.gauge("rqlite_ready", "0 if /readyz fails for a reason on this node, or for lack of a leader.",
               std::uint64_t{!sources.node.unready()});
-    put_raft(out, sources, *store, *view);
-    put_stages(out, *store);
-    put_transactions(out, *store);
-    put_database(out, *store);
+    const store::NodeState state = store->state(store::Detail::Full, view);
+    put_raft(out, sources, state);
+    put_stages(out, state);
+    put_transactions(out, state);
+    put_database(out, state);
     put_journal(out, sources.node);
     if (const health::Database* const own = cluster.self().database(sources.api.database()))
       put_history_metrics(out, *own);

@@ -1,6 +1,4 @@
 // The blocks of /status about this node, its cluster and its database.
-#include <sys/stat.h>
-
 #include <algorithm>
 #include <filesystem>
 
@@ -10,28 +8,12 @@
 #include "database/client_transfers.h"
 #include "io/reserve_file.h"
 #include "ops/status.h"
-#include "transaction/transactions.h"
+#include "store/node_state.h"
 
 namespace rq::ops {
 namespace {
 
 std::string duration(std::chrono::nanoseconds value) { return go_duration_text(value); }
-
-std::uint64_t file_bytes(const std::string& path) {
-  struct stat info {};
-  return ::stat(path.c_str(), &info) == 0 ? static_cast<std::uint64_t>(info.st_size) : 0;
-}
-
-WallTime newest_change(const std::string& a, const std::string& b) {
-  WallTime newest{};
-  for (const std::string& path : {a, b}) {
-    struct stat info {};
-    if (::stat(path.c_str(), &info) != 0) continue;
-    const WallTime at(std::chrono::seconds(info.st_mtim.tv_sec) + std::chrono::nanoseconds(info.st_mtim.tv_nsec));
-    newest = std::max(newest, at);
-  }
-  return newest;
-}
 
 std::uint64_t directory_bytes(const std::string& dir) {
   std::uint64_t total = 0;
@@ -53,8 +35,7 @@ std::vector<std::string> names_of(const sql::ExtensionSet& set, const std::strin
   return names;
 }
 
-std::string zero_time() { return "0001-01-01T00:00:00Z"; }
-std::string time_text(const std::optional<WallTime>& time) { return time ? rfc3339_text(*time) : zero_time(); }
+std::string time_text(WallTime time) { return time == WallTime() ? "0001-01-01T00:00:00Z" : rfc3339_text(time); }
 
 std::string nodes_list(const replica::View& view) {
   JsonArray out;
@@ -75,19 +56,6 @@ std::string configuration_text(const replica::View& view) {
   return out + "]";
 }
 
-std::string_view role_text(raft::Role role) {
-  switch (role) {
-    case raft::Role::Leader:
-      return "Leader";
-    case raft::Role::Follower:
-      return "Follower";
-    case raft::Role::Candidate:
-    case raft::Role::PreCandidate:
-      return "Candidate";
-  }
-  return "Follower";
-}
-
 // Beyond rqlite v10: how far the leader's peers are.
 std::string peers_list(const replica::View& view) {
   JsonArray out;
@@ -103,19 +71,20 @@ std::string peers_list(const replica::View& view) {
   return out.json();
 }
 
-void put_raft(JsonTree& tree, const config::Options& options, const database::Node& node, const store::Store& store,
-              const replica::View& view) {
-  const store::RaftStatus progress = store.raft_status();
+void put_raft(JsonTree& tree, const config::Options& options, const database::Node& node,
+              const store::NodeState& state) {
+  const replica::View& view = state.view;
+  const store::RaftStatus& progress = state.raft;
   const bool leads = view.role == raft::Role::Leader;
-  tree["state"] = view.broken ? "Shutdown" : role_text(view.role);
+  tree["state"] = state.role_name();
   tree["term"] = view.term.value;
   tree["commit_index"] = progress.commit.value;
   tree["applied_index"] = progress.applied.value;
   tree["fsm_pending"] = static_cast<std::uint64_t>(progress.apply_pending);
-  tree["last_log_index"] = std::max(view.last_index, progress.commit).value;
+  tree["last_log_index"] = state.last_index().value;
   tree["last_log_term"] = view.last_term.value;
-  const store::Keeper::Facts kept = store.keeper_facts();
-  tree["last_snapshot_index"] = kept.index.value != 0 ? kept.index.value : store.apply_status().durable.value;
+  const store::Keeper::Facts& kept = state.snapshot;
+  tree["last_snapshot_index"] = kept.index.value != 0 ? kept.index.value : state.apply.durable.value;
   tree["last_snapshot_term"] = kept.index.value != 0 ? kept.term.value : std::uint64_t{1};
   tree["latest_configuration"] = configuration_text(view);
   tree["latest_configuration_index"] = view.conf_index.value;
@@ -131,12 +100,12 @@ void put_raft(JsonTree& tree, const config::Options& options, const database::No
   // rqlite v10's log is a B-tree file with these internals; of ours there are the syncs and what they took.
   JsonTree& store_log = tree["bolt"];
   for (const char* name : {"FreePageN", "PendingPageN", "FreeAlloc", "FreelistInuse", "OpenTxN"}) store_log[name] = 0;
-  const Histogram::Snapshot syncs = store.raft_stats().fsync.snapshot();
+  const Histogram::Snapshot syncs = state.raft_stats.fsync.snapshot();
   store_log["TxN"] = syncs.count;
   for (const char* name : {"PageCount", "PageAlloc", "CursorCount", "NodeCount", "NodeDeref", "Rebalance",
                            "RebalanceTime", "Split", "Spill", "SpillTime"})
     store_log["TxStats"][name] = 0;
-  store_log["TxStats"]["Write"] = store.raft_stats().append.snapshot().count;
+  store_log["TxStats"]["Write"] = state.raft_stats.append.snapshot().count;
   store_log["TxStats"]["WriteTime"] = syncs.sum;
   tree["log_size_friendly"] = friendly_size(progress.log_bytes);
   if (leads)
@@ -165,39 +134,31 @@ void put_raft(JsonTree& tree, const config::Options& options, const database::No
 
 // Beyond rqlite v10: databases that clients are sending, while they do.
 std::string uploads_list(const database::ClientTransfers& transfers) {
-  std::string out = "[";
-  for (const database::ClientTransfers::Progress& upload : transfers.uploads()) {
-    if (out.size() > 1) out += ',';
-    out += "{\"bytes\":" + std::to_string(upload.bytes) + ",\"state\":\"" +
-           (upload.checking ? "checking" : "receiving") + "\"}";
-  }
-  return out + "]";
+  JsonArray out;
+  for (const database::ClientTransfers::Progress& upload : transfers.uploads())
+    out.add(JsonObject().number("bytes", upload.bytes).text("state", upload.checking ? "checking" : "receiving"));
+  return out.json();
 }
 
 // Beyond rqlite v10: whole databases that this node is fetching from others.
 std::string fetches_list(const database::ImageExchange& images) {
-  std::string out = "[";
-  for (const database::ImageExchange::Progress& fetch : images.progress()) {
-    if (out.size() > 1) out += ',';
-    JsonTree entry;
-    entry["what"] = fetch.what;
-    entry["from"] = fetch.from;
-    entry["bytes"] = fetch.bytes;
-    entry["received"] = fetch.received;
-    entry.write(out);
-  }
-  return out + "]";
+  JsonArray out;
+  for (const database::ImageExchange::Progress& fetch : images.progress())
+    out.add(JsonObject()
+                .number("bytes", fetch.bytes)
+                .text("from", fetch.from)
+                .number("received", fetch.received)
+                .text("what", fetch.what));
+  return out.json();
 }
 
-void put_integrity(JsonTree& tree, const store::Store& store) {
-  const auto [index, chain] = store.integrity().chains().newest();
-  tree["index"] = index.value;
-  tree["chain"] = hex_text(chain);
-  tree["engine"] = hex_text(store.apply_status().engine);
-  const auto reason = store.integrity().quarantine_reason();
-  tree["state"] = reason ? "quarantined" : "serving";
-  if (reason) tree["reason"] = *reason;
-  const store::Scrubber::State scrub = store.integrity().scrubber().newest();
+void put_integrity(JsonTree& tree, const store::NodeState& state) {
+  tree["index"] = state.chain.first.value;
+  tree["chain"] = hex_text(state.chain.second);
+  tree["engine"] = hex_text(state.apply.engine);
+  tree["state"] = state.quarantine_reason ? "quarantined" : "serving";
+  if (state.quarantine_reason) tree["reason"] = *state.quarantine_reason;
+  const store::Scrubber::State& scrub = state.scrub;
   if (scrub.index.value == 0) return;
   tree["scrub"]["index"] = scrub.index.value;
   tree["scrub"]["bytes"] = scrub.done;
@@ -206,8 +167,7 @@ void put_integrity(JsonTree& tree, const store::Store& store) {
 }
 
 // Beyond rqlite v10: those that clients hold open over several requests.
-void put_transactions(JsonTree& tree, const transaction::Transactions& transactions) {
-  const transaction::Transactions::Stats stats = transactions.stats();
+void put_transactions(JsonTree& tree, const transaction::Transactions::Stats& stats) {
   tree["open"] = std::uint64_t{stats.open};
   tree["reading"] = std::uint64_t{stats.reading};
   tree["oldest"] = go_duration_text(stats.oldest);
@@ -272,9 +232,9 @@ void put_journal(JsonTree& tree, const database::Node& node) {
 }
 
 void put_store(JsonTree& tree, const config::Options& options, const database::Node& node, const store::Store& store,
-               const store::DatabaseFacts& database) {
-  const replica::View view = store.raft_view();
-  const store::RaftStatus progress = store.raft_status();
+               const store::NodeState& state) {
+  const replica::View& view = state.view;
+  const store::RaftStatus& progress = state.raft;
   const std::string& dir = store.data_dir();
   tree["addr"] = node.identity().raft_addr;
   tree["node_id"] = node.identity().node_id;
@@ -294,9 +254,8 @@ void put_store(JsonTree& tree, const config::Options& options, const database::N
   tree["db_applied_index"] = progress.applied.value;
   tree["fsm_index"] = progress.applied.value;
   tree["fsm_term"] = progress.applied_term.value;
-  tree["fsm_update_time"] = time_text(store.last_applied_at());
-  const bool leads = store.is_leader();
-  tree["leader_appended_at_time"] = leads ? zero_time() : time_text(store.last_appended());
+  tree["fsm_update_time"] = time_text(state.last_applied);
+  tree["leader_appended_at_time"] = time_text(store.is_leader() ? WallTime() : state.last_appended);
   tree["strong_read_term"] = view.own_term_committed ? view.term.value : std::uint64_t{0};
   tree["ready"] = store.ready() && store.knows_leader();
   tree["no_freelist_sync"] = false;
@@ -308,7 +267,7 @@ void put_store(JsonTree& tree, const config::Options& options, const database::N
   tree["observer"]["dropped"] = node.metrics().counter("store", "leader_changes_dropped").value();
   tree["cdc"]["enabled"] = !options.cdc_config.empty();
   tree["cdc"]["registered"] = !options.cdc_config.empty();
-  tree["db_conf"]["fk_constraints"] = database.foreign_keys;
+  tree["db_conf"]["fk_constraints"] = state.database.foreign_keys;
   const sql::Extensions extensions = store.extensions();
   if (extensions->id != 0)
     tree["db_conf"]["extensions"].set_raw(json_strings(names_of(*extensions, extensions->folder + "/")));
@@ -317,16 +276,16 @@ void put_store(JsonTree& tree, const config::Options& options, const database::N
   tree["request_marshaler"]["force_compression"] = false;
   tree["snapshot_cas"]["owner"].set_raw("null");
   // The database file is the snapshot: there is one, that of the durable index.
-  const store::Keeper::Facts kept = store.keeper_facts();
+  const store::Keeper::Facts& kept = state.snapshot;
   tree["snapshot_store"]["dir"] = dir;
-  tree["snapshot_store"]["dir_size"] = kept.index.value == 0 ? std::uint64_t{0} : file_bytes(store.database_path());
+  tree["snapshot_store"]["dir_size"] = kept.index.value == 0 ? std::uint64_t{0} : state.file_bytes;
   tree["snapshot_store"]["snapshots"].set_raw(kept.index.value == 0 ? "[]"
                                                                     : "[\"" + std::to_string(kept.term.value) + "-" +
                                                                           std::to_string(kept.index.value) + "-" +
                                                                           std::to_string(unix_ms(kept.taken)) + "\"]");
   if (kept.next_vacuum) {
-    if (kept.last_vacuum) tree["auto_vacuum"]["last_vacuum"] = time_text(kept.last_vacuum);
-    tree["auto_vacuum"]["next_vacuum_after"] = time_text(kept.next_vacuum);
+    if (kept.last_vacuum) tree["auto_vacuum"]["last_vacuum"] = rfc3339_text(*kept.last_vacuum);
+    tree["auto_vacuum"]["next_vacuum_after"] = rfc3339_text(*kept.next_vacuum);
   }
   tree["open"];  // an empty object
   if (const auto transfers = node.transfers()) {
@@ -336,11 +295,11 @@ void put_store(JsonTree& tree, const config::Options& options, const database::N
     if (const std::string fetches = fetches_list(*images); fetches != "[]") tree["fetches"].set_raw(fetches);
   }
   put_apply(tree["apply"], progress.running);
-  put_integrity(tree["integrity"], store);
-  put_transactions(tree["transactions"], store.transactions());
+  put_integrity(tree["integrity"], state);
+  put_transactions(tree["transactions"], state.transactions);
   if (progress.apply_error) tree["apply_error"] = progress.apply_error->text();
   if (view.broken) tree["raft_error"] = view.broken->text();
-  put_raft(tree["raft"], options, node, store, view);
+  put_raft(tree["raft"], options, node, state);
 }
 
 void put_pool(JsonTree& tree, int max_open, int open, int busy, std::int64_t waits) {
@@ -354,15 +313,16 @@ void put_pool(JsonTree& tree, int max_open, int open, int busy, std::int64_t wai
 }
 
 void put_sqlite(JsonTree& tree, const config::Options& options, const store::Store& store,
-                const store::DatabaseFacts& database) {
+                const store::NodeState& state) {
+  const store::DatabaseFacts& database = state.database;
   const std::string path = store.database_path();
   tree["version"] = database.version;
   tree["path"] = path;
-  tree["size"] = file_bytes(path);
-  tree["wal_size"] = file_bytes(path + "-wal");
+  tree["size"] = state.file_bytes;
+  tree["wal_size"] = state.wal_file_bytes;
   tree["db_size"] = database.page_count * database.page_size;
   tree["db_size_friendly"] = friendly_size(static_cast<std::uint64_t>(database.page_count * database.page_size));
-  tree["last_modified"] = rfc3339_text(newest_change(path, path + "-wal"));
+  tree["last_modified"] = rfc3339_text(state.modified);
   tree["compile_options"].set_raw(json_strings(database.compile_options));
   tree["extensions"].set_raw(json_strings(names_of(*store.extensions())));
   JsonTree& memory = tree["mem_stats"];
@@ -385,7 +345,7 @@ void put_sqlite(JsonTree& tree, const config::Options& options, const store::Sto
   const std::string fk = database.foreign_keys ? "true" : "false";
   tree["ro_dsn"] = "file:" + path + "?_fk=" + fk + "&_journal=WAL&_query_only=true&_sync=0&mode=ro";
   tree["rw_dsn"] = "file:" + path + "?_fk=" + fk + "&_journal=WAL&_sync=0";
-  const sql::ReadPool::Stats pool = store.pool_stats();
+  const sql::ReadPool::Stats& pool = state.read_pool;
   put_pool(tree["conn_pool_stats"]["ro"], static_cast<int>(options.db_max_ro_conns), static_cast<int>(pool.connections),
            static_cast<int>(pool.busy), static_cast<std::int64_t>(pool.waits));
   put_pool(tree["conn_pool_stats"]["rw"], 1, 1, 0, 0);
@@ -426,11 +386,12 @@ void put_node(JsonTree& tree, const config::Options& options, const database::No
   tree["mux"]["tls"] = options.node_cert.empty() ? "disabled" : "enabled";
   put_network(tree);
   put_journal(tree["journal"], node);
-  const store::DatabaseFacts database = store->database_facts();  // one answer, one state
-  put_store(tree["store"], options, node, *store, database);
+  const store::NodeState state = store->state(store::Detail::Full);
+  put_store(tree["store"], options, node, *store, state);
   const auto transfers = node.transfers();
-  if (const auto last = transfers ? transfers->last_backup() : std::nullopt) tree["last_backup_time"] = time_text(last);
-  put_sqlite(tree["store"]["sqlite3"], options, *store, database);
+  if (const auto last = transfers ? transfers->last_backup() : std::nullopt)
+    tree["last_backup_time"] = rfc3339_text(*last);
+  put_sqlite(tree["store"]["sqlite3"], options, *store, state);
 }
 
 }  // namespace rq::ops

@@ -153,7 +153,7 @@ bool Node::may_read(const session::Credentials& user) {
 
 bool Node::supports_packed_parameters() const {
   const store::Store* const store = store_if_open();
-  return store != nullptr && store->supports_packed_parameters();
+  return store != nullptr && store->has_feature_version(executor::kPackedParameters);
 }
 
 bool Node::enforces_foreign_keys() const {
@@ -365,7 +365,7 @@ void Node::remove_node(std::string node_id, const session::Routing& routing, htt
 void Node::snapshot(std::uint64_t trailing, http::ReplyFn reply) {
   store::Store* const store = store_if_open();
   if (store == nullptr) return reply(cluster::text_reply(503, "store not open"));
-  store->snapshot(trailing, [reply = std::move(reply)](const Result<bool>& result) {
+  store->keeper().snapshot(trailing, [reply = std::move(reply)](const Result<bool>& result) {
     if (!result) return reply(cluster::text_reply(500, result.error().text()));
     reply(cluster::empty_reply(*result ? 200 : 204));
   });

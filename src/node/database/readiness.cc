@@ -41,7 +41,7 @@ std::optional<Obstacle> Readiness::obstacle() const {
     return Obstacle{"store not ready", "\n[+]leader ok"};
   if (const auto error = store_.apply_error())
     return Obstacle{"db not ok: (" + error->text() + ", [])", "\n[+]leader ok\n[+]store ok"};
-  if (store_.log_is_full()) return Obstacle{"disk not ok: the Raft log cannot grow", "\n[+]leader ok"};
+  if (store_.replica().log_is_full()) return Obstacle{"disk not ok: the Raft log cannot grow", "\n[+]leader ok"};
   return std::nullopt;
 }
 

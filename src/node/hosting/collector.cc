@@ -10,7 +10,7 @@
 #include "base/go_text.h"
 #include "base/memory_budget.h"
 #include "base/this_process.h"
-#include "transaction/transactions.h"
+#include "store/node_state.h"
 
 namespace rq::hosting {
 namespace {
@@ -55,13 +55,13 @@ void add_requests(pb::health::Counters& out, const http::EndpointStats& route) {
   }
 }
 
-void read_counters(pb::health::Counters& out, const Database& database, bool with_requests) {
-  const store::Store& store = *database.store();
-  const Histogram::Snapshot syncs = store.raft_stats().fsync.snapshot();
-  out.set_elections(store.raft_stats().elections.value());
-  out.set_writes(store.raft_stats().proposals.value());
-  out.set_slow_queries(store.slow_requests());
-  out.set_transactions_open(as_signed(store.transactions().stats().open));
+void read_counters(pb::health::Counters& out, const Database& database, const store::NodeState& state,
+                   bool with_requests) {
+  const Histogram::Snapshot syncs = state.raft_stats.fsync.snapshot();
+  out.set_elections(state.raft_stats.elections.value());
+  out.set_writes(state.raft_stats.proposals.value());
+  out.set_slow_queries(state.slow_requests);
+  out.set_transactions_open(as_signed(state.transactions.open));
   out.set_syncs(as_signed(syncs.count));
   out.set_sync_ns(as_signed(syncs.sum));
   for (const auto& route : database.api().stats())
@@ -77,22 +77,21 @@ void read_tokens(pb::health::Access& out, const auth::ReplicatedUsers& users, st
   }
 }
 
-void read_copy(health::Copy& out, const Database& database) {
-  const store::Store& store = *database.store();
-  const store::RaftStatus status = store.raft_status();
-  const replica::View view = store.raft_view();
+void read_copy(health::Copy& out, const Database& database, const store::NodeState& state) {
+  const store::RaftStatus& status = state.raft;
+  const replica::View& view = state.view;
   if (const std::optional<cluster::View::Leader> leader = database.node().view().leader()) {
     out.set_leader(leader->member.node_id);
     out.set_leads(leader->self);
   }
-  out.set_quarantined(store.integrity().quarantined());
-  if (const std::optional<Error> refusal = store.integrity().writes_refused()) out.set_divergence(refusal->text());
-  if (store.log_is_full()) out.set_error("the Raft log cannot grow");
+  out.set_quarantined(state.quarantine_reason.has_value());
+  if (state.divergence) out.set_divergence(state.divergence->text());
+  if (state.log_is_full) out.set_error("the Raft log cannot grow");
   if (view.broken) out.set_error(view.broken->text());
   if (status.apply_error) out.set_error(status.apply_error->text());
-  out.set_out_of_space(store.log_is_full() || (status.apply_error && status.apply_error->code == Errc::NoSpace &&
-                                               status.apply_error->cause != Cause::NoDescriptors));
-  out.set_row_lock_obstacle(store.transactions().row_lock_obstacle());
+  out.set_out_of_space(state.log_is_full || (status.apply_error && status.apply_error->code == Errc::NoSpace &&
+                                             status.apply_error->cause != Cause::NoDescriptors));
+  out.set_row_lock_obstacle(database.store()->transactions().row_lock_obstacle());
   // The status permission of the cluster shows the schema of no other database.
   if (!database.info().is_main() && !out.row_lock_obstacle().empty())
     out.set_row_lock_obstacle("an object that the leader's log names");
@@ -102,7 +101,7 @@ void read_copy(health::Copy& out, const Database& database) {
   // The group may still list the copy that this one replaces.
   if (!view.conf.is_voter(database.node().identity().raft_id)) voters.erase(database.node().identity().node_id);
   put(out.mutable_voters(), voters);
-  out.set_last_index(as_signed(std::max(view.last_index, status.commit).value));
+  out.set_last_index(as_signed(state.last_index().value));
   out.set_commit_index(as_signed(status.commit.value));
   out.set_applied_index(as_signed(status.applied.value));
   if (status.running) {
@@ -110,16 +109,17 @@ void read_copy(health::Copy& out, const Database& database) {
     // The status permission of the cluster shows the SQL of no other database.
     if (database.info().is_main()) out.set_running_statement(status.running->statement);
   }
-  out.set_bytes(as_signed(store.database_bytes()));
-  out.set_record_bytes(as_signed(store.apply_status().record_bytes));
+  out.set_bytes(as_signed(state.apply.database_bytes));
+  out.set_record_bytes(as_signed(state.apply.record_bytes));
   out.set_log_bytes(as_signed(status.log_bytes));
   for (const auto& part : database.parts()) part->put_health(out);
 }
 
 void add_copy(health::Database& out, const Database& database, bool with_requests) {
   database.if_open([&] {
-    read_copy(*out.mutable_copy(), database);
-    read_counters(*out.mutable_copy()->mutable_counters(), database, with_requests);
+    const store::NodeState state = database.store()->state(store::Detail::Memory);
+    read_copy(*out.mutable_copy(), database, state);
+    read_counters(*out.mutable_copy()->mutable_counters(), database, state, with_requests);
   });
   if (!out.has_copy()) return;
   const health::Copy& copy = out.copy();

@@ -175,7 +175,7 @@ void erase_files(const Surroundings& around, const http::Call& call, journal::Un
   }
   // This makes the history archive and CDC record their progress, for which all nodes wait.
   around.node.hurry_backlog();
-  store->erase({index, undelivered, respond});
+  store->keeper().erase({index, undelivered, respond});
 }
 
 class ErasureRoutes final : public Part {

@@ -112,6 +112,13 @@ ThreadCounts thread_counts(unsigned cores, std::uint64_t memory_bytes) {
   return {.net = within(cores / 2, kPerNetThread, 1), .read = within(2 * cores, kPerReadThread, 4)};
 }
 
+std::chrono::microseconds cpu_time() {
+  rusage usage{};
+  ::getrusage(RUSAGE_SELF, &usage);
+  return std::chrono::seconds(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
+         std::chrono::microseconds(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec);
+}
+
 Descriptors descriptors() {
   rlimit limit{};
   ::getrlimit(RLIMIT_NOFILE, &limit);

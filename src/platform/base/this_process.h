@@ -1,6 +1,7 @@
 // What this process uses of the machine, and may use.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <string>
 
@@ -15,6 +16,7 @@ std::uint64_t memory_quota(const std::string& groups, const std::string& mounted
 unsigned cpu_quota(const std::string& groups, const std::string& mounted);
 // The cores that this process can keep busy, by its affinity and cpu_quota(); at least 1. Determined once.
 unsigned usable_cores();
+std::chrono::microseconds cpu_time();  // user and system
 
 struct ThreadCounts {
   unsigned net = 1;

@@ -82,7 +82,7 @@ class Store::ObservedExecutor final : public raft::StateMachine {
 
   Index applied_index() const override { return executor_.applied_index(); }
   Result<> apply(const raft::Group& group) override {
-    store_.appended_ms_.store(group.wall_ms, std::memory_order_relaxed);
+    store_.last_appended_.store(WallTime(std::chrono::milliseconds(group.wall_ms)), std::memory_order_relaxed);
     if (Result<> done = executor_.apply(group); !done) {
       if (done.error().code == Errc::Corrupt) store_.integrity_->damaged(done.error().text());
       if (done.error().code != Errc::Io || store_.database_failed()) return done;
@@ -92,7 +92,7 @@ class Store::ObservedExecutor final : public raft::StateMachine {
       return done;
     }
     note(group.index);
-    store_.applied_at_ns_.store(store_.clock_.wall().time_since_epoch().count(), std::memory_order_relaxed);
+    store_.last_applied_.store(store_.clock_.wall(), std::memory_order_relaxed);
     return {};
   }
   Result<> skip(Index index, Term term) override {
@@ -560,8 +560,6 @@ bool Store::has_feature_version(std::uint32_t version) const {
   return applied() > Index{1} && executor::apply_rules(settings()) >= version;
 }
 
-bool Store::supports_packed_parameters() const { return has_feature_version(executor::kPackedParameters); }
-
 Result<> Store::can_capture() const {
   if (executor_->status().apply_rules >= executor::kCapturingRules) return {};
   return fail(Errc::Unsupported, "a node runs a version that does not support change capture; upgrade all nodes");
@@ -648,18 +646,6 @@ bool Store::ready() const {
   if (held_ && (long_hold_ || !another_leads())) return false;
   const replica::View view = replica_->view();
   return !view.broken && replica_->applied() >= view.conf_index;
-}
-
-std::optional<WallTime> Store::last_appended() const {
-  const std::int64_t ms = appended_ms_.load(std::memory_order_relaxed);
-  if (ms == 0) return std::nullopt;
-  return WallTime(std::chrono::milliseconds(ms));
-}
-
-std::optional<WallTime> Store::last_applied_at() const {
-  const std::int64_t ns = applied_at_ns_.load(std::memory_order_relaxed);
-  if (ns == 0) return std::nullopt;
-  return WallTime(std::chrono::nanoseconds(ns));
 }
 
 Error Store::no_leader_here() const {

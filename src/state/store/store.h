@@ -50,6 +50,8 @@ class Transactions;
 namespace rq::store {
 
 class Store;
+struct NodeState;
+enum class Detail : std::uint8_t;
 
 // One SQL request under way on this node. The owner derives from it; the store keeps it alive until finished().
 class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<SqlJob> {
@@ -155,7 +157,6 @@ class Store {
   bool does_transactions() const { return does_transactions_.load(std::memory_order_acquire); }
   // The same for pb::Request::session.
   bool supports_sessions() const { return supports_sessions_.load(std::memory_order_acquire); }
-  bool supports_packed_parameters() const;
   bool has_row_locks() const;  // PRAGMA row_locks
   bool has_feature_version(std::uint32_t version) const;  // or a later one
   executor::ForwardedWrites& forwarded_writes() { return *forwarded_; }
@@ -180,6 +181,8 @@ class Store {
   transaction::Transactions& transactions() { return *transactions_; }
   const transaction::Transactions& transactions() const { return *transactions_; }
 
+  // For status pages, metrics and findings (store/node_state.h). `view`: from fresh_raft_view(), or else raft_view().
+  NodeState state(Detail detail, std::optional<replica::View> view = std::nullopt) const;
   // Where this member stands; none of these blocks.
   bool is_leader() const { return replica_->is_leader(); }
   bool knows_leader() const { return static_cast<bool>(replica_->leader()); }
@@ -277,21 +280,13 @@ class Store {
   // Called again and again by one thread. After a read error it reads the database's files, as long as `go_on` says so;
   // when a part of them is lost for good the state of another member takes the place of this one.
   void look_after_reads(const std::function<bool()>& go_on);
-  DatabaseFacts database_facts() const;
   // Errc::NoSpace: an entry that finds no space keeps all others waiting behind it, so it isn't proposed.
   Result<> room_for_vacuum() const;
   DiskShare* disk_share() const { return disk_share_.get(); }  // null without Options::disk_budget
-  bool log_is_full() const { return replica_->log_is_full(); }
-  void erase(Keeper::Erasure erasure) { keeper_->erase(std::move(erasure)); }
-  // Snapshot: keeper.h. `trailing` 0: the default. The value: whether there was anything new.
-  void snapshot(std::uint64_t trailing, std::function<void(Result<bool>)> done) {
-    keeper_->snapshot(trailing, std::move(done));
-  }
   void begin_checkpoint() {
     replica_->on_apply_thread([this] { executor_->begin_checkpoint(); });
   }
   Keeper& keeper() { return *keeper_; }
-  Keeper::Facts keeper_facts() const { return keeper_->facts(); }
   // Replaces the database, on all members, by an image that lies complete and durable in the staging folder of a
   // majority. Only the leader does it; errors as of a write, and of check_quota(). Unless `if_version` is 0, the entry
   // directly follows a state with that data version (store/data_version.h), or the load fails.
@@ -306,10 +301,7 @@ class Store {
   std::string database_path() const { return ledger::paths_in(options_.data_dir).database; }
   std::string staging_dir() const { return options_.data_dir + "/staging"; }
   io::Disk& disk() { return disk_; }
-  sql::ReadPool::Stats pool_stats() const { return connections_->pool().stats(); }
   const std::string& data_dir() const { return options_.data_dir; }
-  const ReadTimes& read_times() const { return read_times_; }
-  std::int64_t slow_requests() const { return slow_log_.count(); }
   sql::Statements& statements() { return statements_; }
   // For the texts of one listing. It compiles them against this node's schema, for a limited time in all, and needs
   // neither the read pool nor the apply thread. Not for a thread that must not block.
@@ -317,9 +309,6 @@ class Store {
   std::string plan_of(const std::string& sql) const;  // on one line; empty: it has none. Blocks like redactor().
   SlowLog& slow_log() { return slow_log_; }
   transaction::RowLocks& row_locks() const { return *row_locks_; }
-  // When the newest entry applied here was sealed by its leader; nullopt: none since start.
-  std::optional<WallTime> last_appended() const;
-  std::optional<WallTime> last_applied_at() const;
 
  private:
   class ObservedExecutor;  // notes times around the executor
@@ -335,6 +324,7 @@ class Store {
   Store(const Options& options, io::Disk& disk, Clock& clock, Metrics& metrics);
   executor::Options executor_options();
   Result<> open_executor();
+  DatabaseFacts database_facts() const;
   Result<std::unique_ptr<sql::Connection>> open_for_check(sql::Purpose purpose) const;
   void open_transactions();
   void release_unused();
@@ -443,8 +433,7 @@ class Store {
   std::unique_ptr<transaction::Transactions> transactions_;
   std::unique_ptr<LoadTrial> load_trial_;
   Index applied_at_release_;  // apply thread
-  std::atomic<std::int64_t> appended_ms_{0};
-  std::atomic<std::int64_t> applied_at_ns_{0};
+  std::atomic<WallTime> last_appended_{}, last_applied_{};  // as in NodeState
 };
 
 }  // namespace rq::store

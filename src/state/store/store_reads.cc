@@ -96,9 +96,8 @@ bool Store::is_stale(const SqlJob& job) const {
   const std::optional<SteadyTime> contact = replica_->leader_contact();
   if (!contact || clock_.now() - *contact > job.options.freshness) return true;
   if (!job.options.freshness_strict || replica_->commit() <= replica_->applied()) return false;
-  const auto appended = last_appended();
-  const auto applied = last_applied_at();
-  return appended && applied && *applied - *appended > job.options.freshness;
+  const WallTime appended = last_appended_;
+  return appended != WallTime() && last_applied_.load() - appended > job.options.freshness;
 }
 
 void Store::read_local(const std::shared_ptr<SqlJob>& job) {

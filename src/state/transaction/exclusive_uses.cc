@@ -46,9 +46,9 @@ ExclusiveUses::Handle ExclusiveUses::oldest() const {
   return nullptr;
 }
 
-std::int64_t ExclusiveUses::count(std::size_t reason) const {
+ExclusiveUses::Counts ExclusiveUses::counts() const {
   const std::lock_guard lock(mutex_);
-  return counts_.at(reason);
+  return counts_;
 }
 
 }  // namespace rq::transaction

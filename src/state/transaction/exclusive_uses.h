@@ -35,16 +35,17 @@ class ExclusiveUses {
     std::string user, sql;
   };
   using Handle = std::shared_ptr<const Use>;  // the use lasts as long as this
+  using Counts = std::array<std::int64_t, kReasons.size()>;
 
   static Reason reason_of(const pb::Request& request);
   [[nodiscard]] Handle begin(Reason reason, std::string user, const pb::Request& request);
   [[nodiscard]] Handle oldest() const;  // null: none is in progress
-  [[nodiscard]] std::int64_t count(std::size_t reason) const;
+  [[nodiscard]] Counts counts() const;
 
  private:
   mutable std::mutex mutex_;  // guards the rest
   std::vector<std::weak_ptr<const Use>> uses_;
-  std::array<std::int64_t, kReasons.size()> counts_{};
+  Counts counts_{};
 };
 
 }  // namespace rq::transaction
