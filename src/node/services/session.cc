@@ -214,7 +214,9 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
       : around_(around), exchange_(call.exchange), parameters_(call.target.parameters), recovery_(std::move(recovery)),
         first_ticket_(state.ticket), first_origin_(state.origin), origin_(origin),
         was_pending_(state.pending.has_value()), begun_(around.clock.now()),
-        session_(around.node, client_of(call, permission), std::move(state)) {}
+        session_(around.node, client_of(call, permission), std::move(state)) {
+    add_options(session_.state().options);
+  }
 
   void start() {
     const Result<OnError> on_error = read_on_error(parameters_);
@@ -265,16 +267,25 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
                                                                                  : recovery_.edition;
   }
 
+  // Other clients cannot renew their token, so an idle one would fail after a load.
+  [[nodiscard]] bool checks_age() const { return recovery_.request_number && recovery_.idempotency_key; }
+
+  void add_options(pb::Session& options) const {
+    options.set_replay(parameters_.repeat);
+    options.set_may_yield(parameters_.replayable);
+    options.set_read_committed(recovery_.read_committed.has_value());  // the Python driver of Release 5 sends these two
+    options.set_locks(parameters_.lock);
+    const bool may_be_resent = checks_age() || parameters_.repeat || !first_ticket_.empty() || was_pending_;
+    const Origin seen = may_be_resent ? first_origin_ : origin_of(recovery_.read_committed.value_or(0));
+    if (const std::optional<std::uint32_t> count = load_count_of(seen, origin_)) options.set_load_count(*count);
+  }
+
   [[nodiscard]] session::Client client_of(const http::Call& call, pb::Request::Kind permission) const {
     const unsigned thread = exchange_->net_thread;
     command::Options options = parameters_.options;
     options.term = recovery_.transaction_term;
     options.numbered = recovery_.request_number.has_value();
     options.request_number = recovery_.request_number.value_or(0);
-    // Other clients cannot renew their token, so an idle one would fail after a load.
-    const bool checks_age = options.numbered && recovery_.idempotency_key;
-    const bool may_be_resent = checks_age || parameters_.repeat || !first_ticket_.empty() || was_pending_;
-    const Origin seen = may_be_resent ? first_origin_ : origin_of(recovery_.read_committed.value_or(0));
     return {.permission = permission,
             .routing = {.timeout = parameters_.timeout,
                         .credentials = call.credentials,
@@ -285,13 +296,8 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
             .db_timeout = std::max(parameters_.db_timeout, std::chrono::nanoseconds(0)),
             .may_resend = true,
             .transaction_secret = recovery_.transaction ? recovery_.transaction->secret : "",
-            .replays = parameters_.repeat,
-            .read_committed = recovery_.read_committed.has_value(),
-            .locks = parameters_.lock,
-            .may_yield = parameters_.replayable,
-            .load_count = load_count_of(seen, origin_),
             .edition = required_edition(),
-            .since = checks_age ? first_origin_.index : Index{},
+            .since = checks_age() ? first_origin_.index : Index{},
             .once_of = once_of(call),
             .net_thread = thread,
             .on_net_thread = [&server = around_.server,

@@ -81,9 +81,10 @@ std::string text_of(const State& state, const Statement& statement, bool in_tran
   if (is_pragma(statement, "query_only") && facts.pragma_form == sql::PragmaForm::Read)
     return state.query_only ? "SELECT 1 AS query_only" : "SELECT 0 AS query_only";
   if (is_pragma(statement, "migration_timeout") && facts.pragma_form == sql::PragmaForm::Read)
-    return "SELECT " + std::to_string(state.migration_timeout_ms) + " AS migration_timeout";
-  if (is_pragma(statement, "busy_timeout") && facts.pragma_form == sql::PragmaForm::Read && state.busy_timeout_ms != 0)
-    return "SELECT " + std::to_string(state.busy_timeout_ms) + " AS timeout";
+    return "SELECT " + std::to_string(state.options.migration_timeout_ms()) + " AS migration_timeout";
+  const std::uint32_t busy_timeout_ms = state.options.busy_timeout_ms();
+  if (is_pragma(statement, "busy_timeout") && facts.pragma_form == sql::PragmaForm::Read && busy_timeout_ms != 0)
+    return "SELECT " + std::to_string(busy_timeout_ms) + " AS timeout";
   if (in_transaction && statement.kind == Kind::Setting && is_pragma(statement, "foreign_keys") &&
       !statement.may_switch_foreign_keys)
     return std::string(kNoOperation);  // the node would honor it at the start of a transaction

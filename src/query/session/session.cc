@@ -207,10 +207,7 @@ pb::Request Session::request_of(Step& step, std::uint32_t format) const {
   request.set_db_timeout_ns(client_.db_timeout.count());
   pb::Session& session = *request.mutable_session();
   command::put(state_.counters, *session.mutable_counters());
-  session.set_migration_timeout_ms(state_.migration_timeout_ms);
-  session.set_busy_timeout_ms(state_.busy_timeout_ms);
-  if (client_.read_committed) session.set_read_committed(true);
-  if (client_.locks) session.set_locks(true);
+  session.MergeFrom(state_.options);
   return request;
 }
 
@@ -238,14 +235,11 @@ void Session::identify(SqlCall& call) {
   if (step_.count != 0) call.options.step = state_.next_step;
   pb::Session& session = *call.request.mutable_session();
   session.set_replayable(!call.transaction.secret.empty());
-  session.set_replay(client_.replays);
-  session.set_may_yield(client_.may_yield);
   if (!seed_.empty() && (step_.mode == Mode::Begin || step_.mode == Mode::Inside)) {
     session.set_seed(seed_ + std::to_string(report_.outcomes.size()));
     session.set_wall_ms(wall_ms_);
     if (!replayed_choices_.empty()) session.set_row_choices(replayed_choices_);
   }
-  if (client_.load_count) session.set_load_count(*client_.load_count);
   const bool may_be_stale = call.request.level() == pb::Request::NONE || call.request.level() == pb::Request::AUTO;
   if (step_.mode != Mode::End && (session.writes() || !may_be_stale || step_.mode != Mode::Autocommit))
     session.set_edition(client_.edition);

@@ -43,12 +43,8 @@ struct Client {
   bool may_resend = false;
   bool ends_later = false;         // a later call for the same request ends the transaction
   std::string transaction_secret;  // SqlTransaction::secret of the first interactive transaction that is opened
-  bool replays = false;            // pb::Session::replay
-  bool read_committed = false, locks = false;  // as in pb::Session, for the Python driver of Release 5
-  bool may_yield = false;                      // pb::Session::may_yield
-  std::optional<std::uint32_t> load_count;     // pb::Session::load_count
-  std::uint32_t edition = 0;                   // pb::Session::edition, except for stale reads
-  Index since;                                 // pb::Session::since
+  std::uint32_t edition = 0;       // pb::Session::edition, except for stale reads
+  Index since;                     // pb::Session::since
   // Makes a write outside of a transaction idempotent. May be null; only for one statement, or is_one_batch().
   std::function<pb::Once(const pb::Request&)> once_of;
   unsigned net_thread = 0;

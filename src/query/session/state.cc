@@ -58,13 +58,10 @@ void State::set(const Statement& statement) {
   if (statement.kind == Kind::Tuning) {
     // Programs that set a shorter one have always waited for the default.
     if (name == "busy_timeout")
-      busy_timeout_ms = std::max(milliseconds_of(statement).value_or(0), kDefaultBusyTimeoutMs);
+      options.set_busy_timeout_ms(std::max(milliseconds_of(statement).value_or(0), kDefaultBusyTimeoutMs));
     return;
   }
-  if (name == "migration_timeout") {
-    migration_timeout_ms = milliseconds_of(statement).value_or(0);
-    return;
-  }
+  if (name == "migration_timeout") return options.set_migration_timeout_ms(milliseconds_of(statement).value_or(0));
   if (name == "query_only") {
     query_only = sql::pragma_truth(statement.facts.pragma_value);
     return;

@@ -37,9 +37,11 @@ struct State {
     std::uint32_t edition = 1;
   };
 
-  std::vector<Setting> settings;  // without the next three, which SQLite never sees
+  std::vector<Setting> settings;  // without query_only and the timeouts, which SQLite never sees
   bool query_only = false;
-  std::uint32_t migration_timeout_ms = 0, busy_timeout_ms = 0;  // 0: the default
+  // Every request of the session carries these unchanged. PRAGMAs set the timeouts, and save() keeps only those; the
+  // front end adds what the client has asked for in its present request.
+  pb::Session options;
   command::Counters counters;
   Nesting nesting;     // open also while the transaction is aborted
   std::string ticket;  // of the transaction on the leader; kept after an abort only if it may have been committed
@@ -69,9 +71,10 @@ template <class Message>
 void save(const State& state, Message& message) {
   for (const Setting& setting : state.settings) message.add_settings(setting.sql);
   if (state.query_only) message.add_settings("PRAGMA query_only=1");
-  if (state.migration_timeout_ms != 0)
-    message.add_settings("PRAGMA migration_timeout=" + std::to_string(state.migration_timeout_ms));
-  if (state.busy_timeout_ms != 0) message.add_settings("PRAGMA busy_timeout=" + std::to_string(state.busy_timeout_ms));
+  if (const std::uint32_t ms = state.options.migration_timeout_ms())
+    message.add_settings("PRAGMA migration_timeout=" + std::to_string(ms));
+  if (const std::uint32_t ms = state.options.busy_timeout_ms())
+    message.add_settings("PRAGMA busy_timeout=" + std::to_string(ms));
   command::put(state.counters, message);
   message.set_transaction(state.pending ? std::string(kPendingTicket) : state.ticket);
   for (const std::string& name : state.pending ? *state.pending : state.nesting.savepoints())
