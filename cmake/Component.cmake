@@ -1,9 +1,10 @@
-# component(NAME [COLD] [DEPS component...] [LIBS target...] [TEST_DEPS component...]
+# component(NAME [COLD] [THREAD_SAFETY] [DEPS component...] [LIBS target...] [TEST_DEPS component...]
 #           [SEARCHES] [SLOW pattern...])
 #
 # Makes the library rq_NAME of the *.cc files of the calling folder (without *_test.cc), and, of its *_test.cc files,
 # the test program test_NAME. DEPS are other components: the only folders whose headers this one may include. LIBS are
 # third-party targets. COLD: no SQL request runs its code, so it is optimized less (Compiler.cmake).
+# THREAD_SAFETY: it uses base/mutex.h, whose annotations clang then checks.
 #
 # Its cases are the test unit_NAME of the first tier, except for two kinds that `./dev test all` adds: the suite of a
 # model_test.cc is model_NAME, and the cases that match a GoogleTest pattern of SLOW are slow_NAME. Those take seconds,
@@ -26,7 +27,7 @@ foreach(line ${layers})
 endforeach()
 
 function(component name)
-  cmake_parse_arguments(A "COLD;SEARCHES" "" "DEPS;LIBS;TEST_DEPS;SLOW" ${ARGN})
+  cmake_parse_arguments(A "COLD;THREAD_SAFETY;SEARCHES" "" "DEPS;LIBS;TEST_DEPS;SLOW" ${ARGN})
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cc)
   set(tests ${sources})
   list(FILTER tests INCLUDE REGEX "_test\\.cc$")
@@ -49,6 +50,9 @@ function(component name)
     rq_unity(rq_${name})
     if(A_COLD)
       target_compile_options(rq_${name} PRIVATE ${RQ_COLD_OPTIONS})
+    endif()
+    if(A_THREAD_SAFETY)
+      target_compile_options(rq_${name} PRIVATE $<$<CXX_COMPILER_ID:Clang>:-Wthread-safety>)
     endif()
   else()
     add_library(rq_${name} INTERFACE)

@@ -1,4 +1,4 @@
-component(http DEPS base command sql routing session auth net tls LIBS dep_boost dep_protobuf
+component(http THREAD_SAFETY DEPS base command sql routing session auth net tls LIBS dep_boost dep_protobuf
   SLOW *.DisconnectsClientsThatStall* Queue.AShutdown*)
 
 # Every request runs these. In a unity unit, GCC inlines less into them.

@@ -13,7 +13,7 @@ void RequestNumbers::Entry::note(RequestNumbers& all, std::string_view target) {
   std::uint64_t number = 0;
   if (std::from_chars(digits.data(), digits.data() + digits.size(), number).ec != std::errc()) return;
   if (all_ != nullptr) return number_->store(number, std::memory_order_relaxed);
-  const std::lock_guard lock(all.mutex_);
+  const Lock lock(all.mutex_);
   number_ = all.numbers_.emplace(all.numbers_.end(), number);
   all_ = &all;
 }
@@ -21,13 +21,13 @@ void RequestNumbers::Entry::note(RequestNumbers& all, std::string_view target) {
 void RequestNumbers::Entry::clear() {
   RequestNumbers* const all = std::exchange(all_, nullptr);
   if (all == nullptr) return;
-  const std::lock_guard lock(all->mutex_);
+  const Lock lock(all->mutex_);
   all->numbers_.erase(number_);
 }
 
 std::set<std::uint64_t> RequestNumbers::among(const std::set<std::uint64_t>& numbers) const {
   std::set<std::uint64_t> found;
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   for (const std::atomic<std::uint64_t>& entry : numbers_)
     if (const std::uint64_t number = entry.load(std::memory_order_relaxed); numbers.contains(number))
       found.insert(number);

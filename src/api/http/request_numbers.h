@@ -8,9 +8,10 @@
 #include <atomic>
 #include <cstdint>
 #include <list>
-#include <mutex>
 #include <set>
 #include <string_view>
+
+#include "base/mutex.h"
 
 namespace rq::http {
 
@@ -38,8 +39,8 @@ class RequestNumbers {
   [[nodiscard]] std::set<std::uint64_t> among(const std::set<std::uint64_t>& numbers) const;
 
  private:
-  mutable std::mutex mutex_;  // guards the list, but not its elements
-  Numbers numbers_;
+  mutable Mutex mutex_;
+  Numbers numbers_ RQ_GUARDED_BY(mutex_);  // the list, but not its elements
 };
 
 }  // namespace rq::http

@@ -62,7 +62,7 @@ class LostRequests::Inquiry {
 
   void heard(RaftId member, const Result<std::string>& result) {
     {
-      const std::lock_guard lock(mutex_);
+      const Lock lock(mutex_);
       pb::HeldRequests held;
       if (is_no_response(result)) {
         missing_.at(member).is_awaited = false;
@@ -78,13 +78,14 @@ class LostRequests::Inquiry {
   void respond_if_due() {
     const SteadyTime now = owner_.clock_.now();
     const raft::ConfState conf = owner_.main_.node().view().conf();
-    std::unique_lock lock(mutex_);
+    Lock lock(mutex_);
     const auto missing = std::views::values(missing_);
     if (!exchange_ || (now - begun_ < kMembersWait && std::ranges::any_of(missing, &Missing::is_awaited))) return;
     const auto is_silent = [now](const Missing& member) { return now - member.since >= kSilentAfter; };
     std::string header;
     if (!missing.empty() && std::ranges::all_of(missing, is_silent)) {
-      const auto voters = std::ranges::count_if(conf.voters, [this](RaftId id) { return !missing_.contains(id); });
+      const auto has_responded = [this](RaftId id) RQ_REQUIRES(mutex_) { return !missing_.contains(id); };
+      const auto voters = std::ranges::count_if(conf.voters, has_responded);
       if (2 * voters <= std::ssize(conf.voters) && now - begun_ < kMinorityWait) return;
       for (const std::uint64_t number : unclaimed_) header += (header.empty() ? "" : ",") + std::to_string(number);
       header = "X-Rqlite-Lost: " + (header.empty() ? "none" : header) + "\r\n";
@@ -102,10 +103,10 @@ class LostRequests::Inquiry {
 
   const LostRequests& owner_;
   const SteadyTime begun_ = owner_.clock_.now();
-  std::mutex mutex_;                          // guards the members below
-  std::shared_ptr<http::Exchange> exchange_;  // null: it has its response
-  Numbers unclaimed_;
-  std::map<RaftId, Missing> missing_;  // the members that have not responded
+  Mutex mutex_;
+  std::shared_ptr<http::Exchange> exchange_ RQ_GUARDED_BY(mutex_);  // null: it has its response
+  Numbers unclaimed_ RQ_GUARDED_BY(mutex_);
+  std::map<RaftId, Missing> missing_ RQ_GUARDED_BY(mutex_);  // the members that have not responded
 };
 
 LostRequests::LostRequests(Database& main, const http::RequestNumbers& here, const Clock& clock)
@@ -166,13 +167,13 @@ void LostRequests::call(const replica::Member& member, const Numbers& numbers, s
   request.mutable_numbers()->Add(numbers.begin(), numbers.end());
   const SteadyTime first = unanswered(member.raft_id).first, now = clock_.now();
   {
-    const std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     Unanswered& calls = unanswered_[member.raft_id];
     calls = {.first = first, .latest = now, .in_progress = calls.in_progress + 1};
   }
   const auto done = [this, id = member.raft_id, inquiry = std::move(inquiry)](const Result<std::string>& result) {
     {
-      const std::lock_guard lock(mutex_);
+      const Lock lock(mutex_);
       Unanswered& calls = unanswered_.at(id);
       RQ_ASSERT(calls.in_progress > 0);
       --calls.in_progress;
@@ -189,7 +190,7 @@ void LostRequests::call(const replica::Member& member, const Numbers& numbers, s
 // A failure that is older than kSilentAfter says nothing about the member's present state.
 LostRequests::Unanswered LostRequests::unanswered(RaftId member) const {
   const SteadyTime now = clock_.now();
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   const auto found = unanswered_.find(member);
   if (found == unanswered_.end() || (found->second.in_progress == 0 && now - found->second.latest > kSilentAfter))
     return {.first = now, .latest = now};

@@ -11,10 +11,10 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <set>
 #include <vector>
 
+#include "base/mutex.h"
 #include "hosting/database.h"
 
 namespace rq::hosting {
@@ -45,8 +45,8 @@ class LostRequests {
   Database& main_;
   const http::RequestNumbers& here_;
   const Clock& clock_;
-  mutable std::mutex mutex_;  // guards unanswered_
-  std::map<RaftId, Unanswered> unanswered_;
+  mutable Mutex mutex_;
+  std::map<RaftId, Unanswered> unanswered_ RQ_GUARDED_BY(mutex_);
 };
 
 }  // namespace rq::hosting

@@ -1,1 +1,2 @@
-component(transaction DEPS base command sql replica ledger executor LIBS dep_protobuf TEST_DEPS test_support)
+component(transaction THREAD_SAFETY DEPS base command sql replica ledger executor LIBS dep_protobuf
+  TEST_DEPS test_support)

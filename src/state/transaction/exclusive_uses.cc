@@ -32,7 +32,7 @@ ExclusiveUses::Reason ExclusiveUses::reason_of(const pb::Request& request) {
 
 ExclusiveUses::Handle ExclusiveUses::begin(Reason reason, std::string user, const pb::Request& request) {
   Handle use = std::make_shared<const Use>(Use{reason, std::move(user), deciding_sql(request)});
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   std::erase_if(uses_, [](const auto& one) { return one.expired(); });
   uses_.emplace_back(use);
   ++counts_.at(static_cast<std::size_t>(reason));
@@ -40,14 +40,14 @@ ExclusiveUses::Handle ExclusiveUses::begin(Reason reason, std::string user, cons
 }
 
 ExclusiveUses::Handle ExclusiveUses::oldest() const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   for (const auto& one : uses_)
     if (Handle use = one.lock()) return use;
   return nullptr;
 }
 
 ExclusiveUses::Counts ExclusiveUses::counts() const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   return counts_;
 }
 

@@ -7,11 +7,11 @@
 #include <array>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/mutex.h"
 #include "command/command.pb.h"
 
 namespace rq::transaction {
@@ -43,9 +43,9 @@ class ExclusiveUses {
   [[nodiscard]] Counts counts() const;
 
  private:
-  mutable std::mutex mutex_;  // guards the rest
-  std::vector<std::weak_ptr<const Use>> uses_;
-  Counts counts_{};
+  mutable Mutex mutex_;
+  std::vector<std::weak_ptr<const Use>> uses_ RQ_GUARDED_BY(mutex_);
+  Counts counts_ RQ_GUARDED_BY(mutex_){};
 };
 
 }  // namespace rq::transaction

@@ -14,7 +14,7 @@ template <class Change>
 void Gate::with_state(Change&& change) {
   State::Calls calls;
   {
-    const std::lock_guard lock(state_->mutex);
+    const Lock lock(mutex_);
     const SteadyTime before = state_->next_deadline();
     change(*state_, calls);
     if (!state_->open.empty()) counted_.fetch_sub(state_->end_open(*this, log_.applied(), calls));
@@ -29,7 +29,7 @@ void Gate::with_state(Change&& change) {
 }
 
 Gate::Mark Gate::mark() const {
-  const std::lock_guard lock(state_->mutex);
+  const Lock lock(mutex_);
   const std::uint64_t counted = counted_.load();
   return {.counted = static_cast<std::uint32_t>((counted >> 32) - (counted & State::kUnderWay)),
           .named = state_->left,
@@ -38,7 +38,7 @@ Gate::Mark Gate::mark() const {
 }
 
 bool Gate::may_change_schema() const {
-  const std::lock_guard lock(state_->mutex);
+  const Lock lock(mutex_);
   return state_->all_under_way != 0;
 }
 
@@ -72,7 +72,7 @@ void Gate::leave(std::uint64_t number) {
 
 void Gate::doubt(std::uint64_t number) {
   {
-    const std::lock_guard lock(state_->mutex);
+    const Lock lock(mutex_);
     state_->in_doubt.push_back(number);
     if (std::exchange(state_->asking, true)) return;
   }
@@ -83,7 +83,7 @@ void Gate::doubt(std::uint64_t number) {
 void Gate::ask_newest() {
   std::vector<std::uint64_t> numbers;
   {
-    const std::lock_guard lock(state_->mutex);
+    const Lock lock(mutex_);
     numbers = std::exchange(state_->in_doubt, {});
     if (numbers.empty()) {
       state_->asking = false;
@@ -129,7 +129,7 @@ void Gate::reserve(std::chrono::nanoseconds time, std::chrono::nanoseconds exten
 }
 
 bool Gate::is_reserved() const {
-  const std::lock_guard lock(state_->mutex);
+  const Lock lock(mutex_);
   return state_->reserved_until.has_value();
 }
 
@@ -141,7 +141,7 @@ void Gate::extend_reservation() {
 }
 
 SteadyTime Gate::next_deadline() const {
-  const std::lock_guard lock(state_->mutex);
+  const Lock lock(mutex_);
   return state_->next_deadline();
 }
 
@@ -156,7 +156,7 @@ void Gate::tick() {
 }
 
 Gate::Stats Gate::stats() const {
-  const std::lock_guard lock(state_->mutex);
+  const Lock lock(mutex_);
   Stats stats = state_->stats;
   stats.taken = state_->holder != 0 || state_->reserved_until;
   stats.sharers = state_->sharers.size();
@@ -188,7 +188,7 @@ void Gate::Pass::failed(const Error& why) {
 // ---- turn
 
 std::shared_ptr<Gate::Turn> Gate::turn(std::function<void(const Error&)> lost) {
-  const std::lock_guard lock(state_->mutex);
+  const Lock lock(mutex_);
   const std::uint64_t id = ++state_->newest_id;
   state_->parties[id].lost = std::move(lost);
   return std::shared_ptr<Turn>(new Turn(*this, id));
@@ -196,12 +196,12 @@ std::shared_ptr<Gate::Turn> Gate::turn(std::function<void(const Error&)> lost) {
 
 Gate::Turn::~Turn() {
   end();
-  const std::lock_guard lock(gate_.state_->mutex);
+  const Lock lock(gate_.mutex_);
   gate_.state_->parties.erase(id_);
 }
 
 void Gate::Turn::share(Sharer as, std::function<void(bool)> released, std::function<bool()> withdrawn) {
-  const std::lock_guard lock(gate_.state_->mutex);
+  const Lock lock(gate_.mutex_);
   State::Party& party = gate_.state_->parties.at(id_);
   RQ_ASSERT(party.at == State::Party::At::Idle);
   party.shares = as;
@@ -262,7 +262,7 @@ void Gate::Turn::hold(const sql::TableUse& uses, const std::optional<Mark>& view
 }
 
 void Gate::Turn::hold_unread(const sql::TableSet& tables) {
-  const std::lock_guard lock(gate_.state_->mutex);
+  const Lock lock(gate_.mutex_);
   State::Party& party = gate_.state_->parties.at(id_);
   RQ_ASSERT(party.shares != Sharer::No);
   party.held.used.add(tables);
@@ -291,14 +291,14 @@ Gate::Turn::Standing Gate::Turn::set_activity(Activity activity) {
 }
 
 bool Gate::Turn::is_held() const {
-  const std::lock_guard lock(gate_.state_->mutex);
+  const Lock lock(gate_.mutex_);
   const State::Party::At at = gate_.state_->parties.at(id_).at;
   return at == State::Party::At::Has || at == State::Party::At::Commits;
 }
 
 bool Gate::Turn::begin_commit() {
+  const Lock lock(gate_.mutex_);
   State& state = *gate_.state_;
-  const std::lock_guard lock(state.mutex);
   State::Party& party = state.parties.at(id_);
   RQ_ASSERT(party.shares != Sharer::No);
   const bool is_paused = state.holder != 0 && state.parties.at(state.holder).has_pause;
@@ -307,7 +307,7 @@ bool Gate::Turn::begin_commit() {
 }
 
 Result<Gate::Pass> Gate::Turn::commit() {
-  const std::lock_guard lock(gate_.state_->mutex);
+  const Lock lock(gate_.mutex_);
   State::Party& party = gate_.state_->parties.at(id_);
   if (party.at != State::Party::At::Has) return fail(Errc::Timeout, "the transaction no longer holds the write lock");
   RQ_ASSERT(!party.hold);

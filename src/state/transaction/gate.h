@@ -47,11 +47,11 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <utility>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "base/result.h"
 #include "base/types.h"
 #include "sql/table_set.h"
@@ -176,7 +176,8 @@ class Gate {
   static constexpr std::uint64_t kEntered = std::uint64_t{1} << 32, kTaken = std::uint64_t{1} << 31;
   std::atomic<std::uint64_t> counted_{0};
   Log& log_;
-  const std::unique_ptr<State> state_;
+  mutable Mutex mutex_;
+  const std::unique_ptr<State> state_ RQ_POINTEE_GUARDED_BY(mutex_);
 };
 
 // The part of one transaction. Any thread, one at a time, except that end() may interrupt it.

@@ -1,7 +1,7 @@
 // The state of a Gate, for its own sources: gate.cc has the interface, gate_queue.cc the order of turns and writes, and
 // gate_tables.cc the table locks.
 //
-// Invariants, all under State::mutex
+// Invariants, all under Gate::mutex_
 //   1. kTaken is set exactly while there is a `holder`, a sharer or a reservation.
 //   2. What the holder holds meets no write under way that entered after its tables were granted.
 //   3. Nobody is held back, and no transaction waits for the turn, while kTaken is not set.
@@ -125,7 +125,6 @@ struct Gate::State {
   const Limits limits;
   const std::function<void()> sooner;
 
-  mutable std::mutex mutex;  // guards all below
   std::uint64_t newest_id = 0;
   std::unordered_map<std::uint64_t, Party> parties;
   std::uint64_t holder = 0;  // 0: nobody has the turn

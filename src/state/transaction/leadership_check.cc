@@ -14,14 +14,14 @@ replica::Confirmation confirmation_for(const command::Options& options, const le
 
 bool LeadershipCheck::is_confirmed() const {
   if (ground_.replica.leads_alone()) return true;
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   return (stage_ == Stage::Confirmed || ground_.current_as_of.load() > opened_) && ground_.replica.may_serve_weak();
 }
 
 void LeadershipCheck::begin(std::shared_ptr<void> owner, Mode mode) {
   if (is_confirmed()) return;
   {
-    const std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     if (stage_ != Stage::Unknown) return;
     stage_ = Stage::Asked;
   }
@@ -30,7 +30,7 @@ void LeadershipCheck::begin(std::shared_ptr<void> owner, Mode mode) {
 
 void LeadershipCheck::await(std::shared_ptr<void> owner, Mode mode, std::function<void(const Result<>&)> done) {
   {
-    const std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     done_ = std::move(done);
     if (std::exchange(stage_, Stage::Asked) == Stage::Asked) return;
   }
@@ -49,7 +49,7 @@ void LeadershipCheck::ask(std::shared_ptr<void> owner, Mode mode) {
     if (only_lags) index = replica.applied();
     // It counts for all transactions that were open by then, so it must not depend on clocks.
     if (index && *index >= commit && confirmation_ == replica::Confirmation::Quorum) ground_.current_as_of = asked;
-    std::unique_lock lock(mutex_);
+    Lock lock(mutex_);
     stage_ = index ? Stage::Confirmed : Stage::Unknown;  // an error that nobody awaits would be outdated later
     const auto done = std::exchange(done_, nullptr);
     lock.unlock();

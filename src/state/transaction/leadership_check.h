@@ -8,9 +8,9 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "base/result.h"
 #include "command/options.h"
 #include "replica/read_lease.h"
@@ -41,9 +41,9 @@ class LeadershipCheck {
   const SteadyTime opened_;
   const std::chrono::nanoseconds timeout_;
   const replica::Confirmation confirmation_;
-  mutable std::mutex mutex_;  // guards the rest
-  Stage stage_ = Stage::Unknown;
-  std::function<void(const Result<>&)> done_;
+  mutable Mutex mutex_;
+  Stage stage_ RQ_GUARDED_BY(mutex_) = Stage::Unknown;
+  std::function<void(const Result<>&)> done_ RQ_GUARDED_BY(mutex_);
 };
 
 }  // namespace rq::transaction

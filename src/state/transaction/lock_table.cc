@@ -24,12 +24,13 @@ void LockTable::Party::start(Run next) {
 }
 
 // Holds the mutex, and afterward makes the calls that have become due.
-class LockTable::Guard {
+class RQ_THREAD_SAFETY(scoped_lockable) LockTable::Guard {
  public:
-  Guard(LockTable& table, Owner owner) : table_(table), lock_(table.mutex_) {
+  Guard(LockTable& table, Owner owner) RQ_THREAD_SAFETY(acquire_capability(table.mutex_))
+      : table_(table), lock_(table.mutex_) {
     if (const auto found = table.parties_.find(owner); found != table.parties_.end()) party_ = &found->second;
   }
-  ~Guard() {
+  ~Guard() RQ_THREAD_SAFETY(release_capability()) {
     const std::vector<std::function<void()>> wakeups = std::exchange(table_.wakeups_, {});
     lock_.unlock();
     for (const auto& wake : wakeups) wake();
@@ -40,12 +41,12 @@ class LockTable::Guard {
 
  private:
   LockTable& table_;
-  std::unique_lock<std::mutex> lock_;
+  Lock lock_;
   Party* party_ = nullptr;
 };
 
 LockTable::Owner LockTable::open() {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   const Owner owner = ++last_number_;
   return parties_[owner].owner = owner;
 }
@@ -101,7 +102,7 @@ LockTable::Attempt LockTable::try_lock(Owner owner, Locks locks, Order order) {
 }
 
 bool LockTable::is_available(Owner owner, const RowLock& lock, Order order) const {
-  const std::lock_guard guard(mutex_);
+  const Lock guard(mutex_);
   const auto party = parties_.find(owner);
   return party != parties_.end() && can_grant(party->second, missing(party->second, {&lock, 1}), order);
 }
@@ -169,13 +170,13 @@ std::size_t LockTable::end_statement(Owner owner, std::size_t keeps, Locks locks
 }
 
 bool LockTable::holds(Owner owner, const RowLock& lock) const {
-  const std::lock_guard guard(mutex_);
+  const Lock guard(mutex_);
   const auto found = parties_.find(owner);
   return found != parties_.end() && missing(found->second, {&lock, 1}).empty();
 }
 
 std::map<LockTable::Owner, LockTable::Owner> LockTable::waits() const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   std::map<Owner, Owner> out;
   for (const auto& [rank, party] : queue_) {
     Parties others = holders_against(*party, party->wanted);
@@ -186,7 +187,7 @@ std::map<LockTable::Owner, LockTable::Owner> LockTable::waits() const {
 }
 
 std::vector<LockTable::Owner> LockTable::blockers(Owner owner) const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   const auto found = parties_.find(owner);
   if (found == parties_.end()) return {};
   Parties others = holders_against(found->second, found->second.wanted);
@@ -197,7 +198,7 @@ std::vector<LockTable::Owner> LockTable::blockers(Owner owner) const {
 }
 
 LockTable::Stats LockTable::stats() const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   return {.locks = holders_.size(), .waiting = queue_.size(), .waits = stats_.waits, .deadlocks = stats_.deadlocks};
 }
 
@@ -264,7 +265,7 @@ LockTable::Parties LockTable::path(Party& from, const Party& to, Order order) co
 // A statement passes an earlier one that is waiting for it.
 bool LockTable::can_grant(const Party& party, const LockSet& wanted, Order order) const {
   if (!holders_against(party, wanted).empty()) return false;
-  const auto waits_for_it = [&](Party* earlier) { return !path(*earlier, party, order).empty(); };
+  const auto waits_for_it = [&](Party* earlier) RQ_REQUIRES(mutex_) { return !path(*earlier, party, order).empty(); };
   return order == Order::BeforeWaiters || std::ranges::all_of(waiters_against(party, wanted), waits_for_it);
 }
 

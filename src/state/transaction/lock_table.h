@@ -13,12 +13,12 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <span>
 #include <string>
 #include <unordered_map>
 #include <vector>
 
+#include "base/mutex.h"
 #include "executor/row_lock.h"
 #include "transaction/priority.h"
 
@@ -101,24 +101,24 @@ class LockTable {
   class Guard;
 
   static bool conflict(const LockSet& theirs, const LockSet& wanted);
-  [[nodiscard]] LockSet missing(const Party& party, Locks locks) const;
-  [[nodiscard]] Parties holders_against(const Party& party, const LockSet& wanted) const;
-  [[nodiscard]] Parties waiters_against(const Party& party, const LockSet& wanted) const;
-  [[nodiscard]] Parties path(Party& from, const Party& to, Order order) const;
-  [[nodiscard]] bool can_grant(const Party& party, const LockSet& wanted, Order order) const;
-  void grant(Party& party, RowLock lock);
-  void release_after(Party& party, std::size_t keeps);
-  void end_wait(Party& party, Wakeup wakeup);
-  void break_deadlocks(Party& last);
-  void grant_waiters();
+  [[nodiscard]] LockSet missing(const Party& party, Locks locks) const RQ_REQUIRES(mutex_);
+  [[nodiscard]] Parties holders_against(const Party& party, const LockSet& wanted) const RQ_REQUIRES(mutex_);
+  [[nodiscard]] Parties waiters_against(const Party& party, const LockSet& wanted) const RQ_REQUIRES(mutex_);
+  [[nodiscard]] Parties path(Party& from, const Party& to, Order order) const RQ_REQUIRES(mutex_);
+  [[nodiscard]] bool can_grant(const Party& party, const LockSet& wanted, Order order) const RQ_REQUIRES(mutex_);
+  void grant(Party& party, RowLock lock) RQ_REQUIRES(mutex_);
+  void release_after(Party& party, std::size_t keeps) RQ_REQUIRES(mutex_);
+  void end_wait(Party& party, Wakeup wakeup) RQ_REQUIRES(mutex_);
+  void break_deadlocks(Party& last) RQ_REQUIRES(mutex_);
+  void grant_waiters() RQ_REQUIRES(mutex_);
 
-  mutable std::mutex mutex_;  // guards the rest
-  std::uint64_t last_number_ = 0;
-  std::unordered_map<Owner, Party> parties_;
-  std::unordered_map<std::uint64_t, std::vector<Holder>> holders_;
-  std::map<std::uint64_t, Party*> queue_;  // by rank
-  std::vector<std::function<void()>> wakeups_;
-  Stats stats_;
+  mutable Mutex mutex_;
+  std::uint64_t last_number_ RQ_GUARDED_BY(mutex_) = 0;
+  std::unordered_map<Owner, Party> parties_ RQ_GUARDED_BY(mutex_);
+  std::unordered_map<std::uint64_t, std::vector<Holder>> holders_ RQ_GUARDED_BY(mutex_);
+  std::map<std::uint64_t, Party*> queue_ RQ_GUARDED_BY(mutex_);  // by rank
+  std::vector<std::function<void()>> wakeups_ RQ_GUARDED_BY(mutex_);
+  Stats stats_ RQ_GUARDED_BY(mutex_);
 };
 
 }  // namespace rq::transaction

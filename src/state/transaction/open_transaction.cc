@@ -151,7 +151,7 @@ OpenTransaction::~OpenTransaction() {
 bool OpenTransaction::run(const std::shared_ptr<TransactionCall>& call) {
   if (call->ticket.since != since_) return false;
   end_if_revoked();
-  std::unique_lock lock(mutex_);
+  Lock lock(mutex_);
   if (call->options.step != 0 && call->options.step != last_step_ + 1) return false;
   std::optional<Error> refusal = admit(call);
   lock.unlock();
@@ -188,7 +188,6 @@ bool OpenTransaction::run(const std::shared_ptr<TransactionCall>& call) {
   return true;
 }
 
-// With the mutex held.
 std::optional<Error> OpenTransaction::admit(const std::shared_ptr<TransactionCall>& call) {
   const auto kind = static_cast<std::size_t>(call->request.kind());
   if (kind < revoked_.size() && !revoked_[kind]) revoked_[kind] = call->revoked;
@@ -377,7 +376,7 @@ void OpenTransaction::queue_for_lock() {
   if (!row_locks_ && !executor::has_table_locks(ground_.settings()))
     note_exclusive_lock(ExclusiveUses::Reason::SerialTransaction);
   {
-    const std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     latest_turn_ = turn;
   }
   if (is_aborted()) return wake();
@@ -429,7 +428,7 @@ void OpenTransaction::set_working(bool working) {
 }
 
 bool OpenTransaction::has_turn() const {
-  std::unique_lock lock(mutex_);
+  Lock lock(mutex_);
   const std::shared_ptr<Gate::Turn> turn = latest_turn_.lock();
   lock.unlock();
   return turn && turn->is_held();
@@ -749,7 +748,7 @@ bool OpenTransaction::executed(Result<executor::PrivateView::Ran>&& ran) {
 
 // False: it has been aborted.
 bool OpenTransaction::begin_commit() {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   if (life_ == Life::Open) life_ = Life::Ending;
   return life_ == Life::Ending;
 }
@@ -780,7 +779,7 @@ bool OpenTransaction::validate() {
   commit->key = key_;
   release();
   {
-    const std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     submitted_ = commit;
   }
   if (!begin_commit()) return report_abort({});
@@ -813,7 +812,7 @@ bool OpenTransaction::finish() {
   if (!ground_.wal_limit.admits(WalLimit::Reader::Other) || must_share_view()) release_snapshot();
   command::Outcome outcome = std::move(outcome_);
   const command::Counters counters = counters_;
-  std::unique_lock lock(mutex_);
+  Lock lock(mutex_);
   if (life_ == Life::Aborted) return true;
   const std::shared_ptr<TransactionCall> call = std::exchange(call_, nullptr);
   lock.unlock();  // from here on another request may be on it
@@ -836,7 +835,7 @@ bool OpenTransaction::report_end() {
 // `why` counts unless it was aborted before.
 bool OpenTransaction::report_abort(Error why) {
   {
-    const std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     if (life_ == Life::Aborted) why = why_;
     why_ = why;
     life_ = Life::Aborted;
@@ -873,7 +872,7 @@ void OpenTransaction::respond_failure(Error why) {
 
 std::shared_ptr<TransactionCall> OpenTransaction::take_last_call(const std::optional<Error>& why) {
   workspace_.release_statements();  // the client's next transaction may need the same memory
-  std::unique_lock lock(mutex_);
+  Lock lock(mutex_);
   std::shared_ptr<TransactionCall> call = std::exchange(call_, nullptr);
   lock.unlock();
   call->open = false;
@@ -923,7 +922,7 @@ void OpenTransaction::update_allowance() {
 }
 
 bool OpenTransaction::end(Error why) {
-  std::unique_lock lock(mutex_);
+  Lock lock(mutex_);
   if (life_ == Life::Aborted) return false;
   if (life_ == Life::Ending) {
     const std::shared_ptr<Committer::Commit> submitted = submitted_.lock();
@@ -948,7 +947,7 @@ SteadyTime OpenTransaction::check(SteadyTime now) {
   if (until <= now) return expire(kTooLong), SteadyTime::max();
   end_if_revoked();
   if (row_wait_until_.load() <= now) ground_.row_locks.table().cancel_wait(row_locks_->owner());
-  std::unique_lock lock(mutex_);
+  Lock lock(mutex_);
   const bool is_gone = queues_ && call_ && life_ == Life::Open && call_->canceled();
   const std::chrono::milliseconds limit = call_ ? call_->time_limit : std::chrono::milliseconds(0);
   const bool is_late = limit.count() > 0 && now - call_->progress.running_since().value_or(now) > limit;
@@ -968,7 +967,7 @@ void OpenTransaction::end_for_wal_limit(SteadyTime now) {
 
 // A driver may replay a transaction that is idle and has only read.
 void OpenTransaction::expire(std::string why) {
-  std::unique_lock lock(mutex_);
+  Lock lock(mutex_);
   const bool may_replay = !call_ && life_ == Life::Open && last_step_ != 0 && !machine_.has_lock() &&
                           !machine_.has_yielded() && machine_.writes() == 0;
   lock.unlock();
@@ -977,7 +976,7 @@ void OpenTransaction::expire(std::string why) {
 }
 
 void OpenTransaction::end_if_revoked() {
-  std::unique_lock lock(mutex_);
+  Lock lock(mutex_);
   const decltype(revoked_) checks = revoked_;
   lock.unlock();
   if (std::ranges::any_of(checks, [](const auto& revoked) { return revoked && revoked(); }))
@@ -985,14 +984,14 @@ void OpenTransaction::end_if_revoked() {
 }
 
 void OpenTransaction::end_if_disconnected_at(std::uint32_t step) {
-  std::unique_lock lock(mutex_);
+  Lock lock(mutex_);
   const bool is_gone = !call_ && step == last_step_ + 1;
   lock.unlock();
   if (is_gone) end(disconnected());
 }
 
 bool OpenTransaction::client_gone() const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   return !call_ || call_->canceled();
 }
 
@@ -1003,7 +1002,7 @@ TransactionFacts OpenTransaction::facts() const {
   const bool is_exclusive = !row_locks_ || ground_.row_locks.table().holds(facts.row_owner, kExclusiveDatabase);
   (is_exclusive ? facts.holds_write_lock : facts.holds_row_locks) = has_turn();
   facts.blocked_by = ground_.row_locks.table().blockers(facts.row_owner);
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   facts.sql = last_sql_;
   facts.locking_sql = locking_sql_;
   if (call_) {

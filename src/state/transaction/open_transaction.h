@@ -13,11 +13,11 @@
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 
 #include "base/meeting.h"
+#include "base/mutex.h"
 #include "sql/row_pieces.h"
 #include "sql/statement_facts.h"
 #include "transaction/ground.h"
@@ -86,7 +86,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   enum class Thread : std::uint8_t { Network, Other };  // that is on the request; the first must not be held up
 
   std::unique_ptr<RowTransaction> choose_row_locks(const TransactionCall& first);
-  std::optional<Error> admit(const std::shared_ptr<TransactionCall>& call);
+  std::optional<Error> admit(const std::shared_ptr<TransactionCall>& call) RQ_REQUIRES(mutex_);
   void go_on();    // on this thread
   void proceed();  // on one that may run any state
   bool step();     // false: another thread or a later request continues
@@ -186,15 +186,16 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   int at_ = 0;             // the statement of the request that is in progress
   pb::Request statement_;  // that alone
 
-  mutable std::mutex mutex_;               // guards the next eight, and changes of life_
-  std::shared_ptr<TransactionCall> call_;  // in progress; null: it is idle
-  Error why_;
-  std::string last_sql_, locking_sql_;
-  std::weak_ptr<Committer::Commit> submitted_;
-  std::weak_ptr<Gate::Turn> latest_turn_;
-  std::uint32_t last_step_ = 0;  // command::Options::step
+  mutable Mutex mutex_;  // also held for changes of life_ and call_
+  // In progress; null: it is idle. Only the thread that is on the request may read it without the mutex.
+  std::shared_ptr<TransactionCall> call_;
+  Error why_ RQ_GUARDED_BY(mutex_);
+  std::string last_sql_ RQ_GUARDED_BY(mutex_), locking_sql_ RQ_GUARDED_BY(mutex_);
+  std::weak_ptr<Committer::Commit> submitted_ RQ_GUARDED_BY(mutex_);
+  std::weak_ptr<Gate::Turn> latest_turn_ RQ_GUARDED_BY(mutex_);
+  std::uint32_t last_step_ RQ_GUARDED_BY(mutex_) = 0;  // command::Options::step
   // Of the first request of each kind, which decides the permissions that a request needs.
-  std::array<std::function<bool()>, pb::Request::Kind_ARRAYSIZE> revoked_;
+  std::array<std::function<bool()>, pb::Request::Kind_ARRAYSIZE> revoked_ RQ_GUARDED_BY(mutex_);
 
   // For other threads.
   std::atomic<Life> life_{Life::Open};

@@ -71,7 +71,7 @@ void OpenTransaction::follow_snapshot() {
 
 // The mutex keeps the next request away.
 void OpenTransaction::release_snapshot_if_idle() {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   if (!call_ && life_ == Life::Open && locks_rows_) release_snapshot();
 }
 

@@ -30,7 +30,7 @@ void RowLocks::schema_changed(const sql::TableSet& in_use) {
 Result<std::shared_ptr<const executor::RowSchema>> RowLocks::schema_of(executor::PrivateView& view,
                                                                        const Gate::Mark& mark) {
   if (!executor::row_locks(view.settings())) return nullptr;
-  const std::lock_guard lock(schema_mutex_);
+  const Lock lock(schema_mutex_);
   const bool allows_triggers = executor::RowSchema::allows_triggers(view.settings());
   if (!schema_ || layout_ != view.layout() || allows_triggers_ != allows_triggers) {
     RQ_TRY(schema_, executor::RowSchema::read(view.writer()));
@@ -40,20 +40,20 @@ Result<std::shared_ptr<const executor::RowSchema>> RowLocks::schema_of(executor:
       log::warn("store", "transactions take the write lock instead of row locks, because of " + schema_->obstacle());
   }
   if (schema_->obstacle().empty()) return schema_;
-  const std::lock_guard obstacle_lock(obstacle_mutex_);
+  const Lock obstacle_lock(obstacle_mutex_);
   obstacle_ = schema_->obstacle();
   obstacle_at_ = mark.all_written;
   return nullptr;
 }
 
 std::string RowLocks::obstacle(const Gate::Mark& now) const {
-  const std::lock_guard lock(obstacle_mutex_);
+  const Lock lock(obstacle_mutex_);
   return obstacle_at_ == now.all_written ? obstacle_ : std::string();
 }
 
 void RowLocks::leadership_ended() {
   rowids_.reset();
-  const std::lock_guard lock(obstacle_mutex_);
+  const Lock lock(obstacle_mutex_);
   obstacle_.clear();
 }
 

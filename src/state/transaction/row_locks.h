@@ -6,10 +6,10 @@
 
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
+#include "base/mutex.h"
 #include "executor/private_view.h"
 #include "executor/row_schema.h"
 #include "executor/rowid_counters.h"
@@ -53,13 +53,13 @@ class RowLocks {
   LockTable table_;
   executor::RowidCounters rowids_;
   ExclusiveUses exclusive_uses_;
-  std::mutex schema_mutex_;  // guards the next three, and is held while the schema is read
-  std::shared_ptr<const executor::RowSchema> schema_;
-  executor::PrivateView::Layout layout_;  // of schema_
-  bool allows_triggers_ = false;          // the same
-  mutable std::mutex obstacle_mutex_;     // guards the rest
-  std::string obstacle_;
-  std::uint64_t obstacle_at_ = 0;
+  Mutex schema_mutex_;  // held while the schema is read
+  std::shared_ptr<const executor::RowSchema> schema_ RQ_GUARDED_BY(schema_mutex_);
+  executor::PrivateView::Layout layout_ RQ_GUARDED_BY(schema_mutex_);  // of schema_
+  bool allows_triggers_ RQ_GUARDED_BY(schema_mutex_) = false;          // the same
+  mutable Mutex obstacle_mutex_;
+  std::string obstacle_ RQ_GUARDED_BY(obstacle_mutex_);
+  std::uint64_t obstacle_at_ RQ_GUARDED_BY(obstacle_mutex_) = 0;
 };
 
 }  // namespace rq::transaction

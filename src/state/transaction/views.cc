@@ -25,7 +25,7 @@ Views::~Views() { spare_bytes_of_process -= spare_bytes_; }
 
 Views::View Views::take() {
   {
-    const std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     if (std::vector<Kept>& list = kept_.empty() ? outdated_ : kept_; !list.empty()) {
       View view = std::move(list.back().view);
       list.pop_back();
@@ -38,19 +38,19 @@ Views::View Views::take() {
 void Views::give_back(View view) {
   if (!view) return;
   view->end();
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   std::vector<Kept>& list = view->layout().schema_version < schema_version_ ? outdated_ : kept_;
   list.push_back({std::move(view), options_.clock->now()});
 }
 
 std::size_t Views::spares() const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   return kept_.size();
 }
 
 void Views::set_schema(std::int64_t version, std::size_t bytes) {
   schema_bytes_ = bytes;
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   schema_version_ = version;
   const auto older = std::ranges::stable_partition(
       kept_, [version](const Kept& one) { return one.view->layout().schema_version >= version; });
@@ -60,7 +60,7 @@ void Views::set_schema(std::int64_t version, std::size_t bytes) {
 }
 
 bool Views::take_place(std::size_t row_log_bytes) {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   if (taken_places_ >= places_) {
     restored_ += kBeginCost + (kRowLogByteCost * row_log_bytes);
     if (restored_ < 2 * schema_bytes()) return false;
@@ -72,7 +72,7 @@ bool Views::take_place(std::size_t row_log_bytes) {
 }
 
 void Views::leave_place() {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   RQ_ASSERT(taken_places_ > 0);
   --taken_places_;
 }
@@ -95,7 +95,7 @@ void Views::drop_unused(sql::ReadPool& pool) {
   const sql::ReadPool::Stats readers = pool.stats();
 
   std::vector<Kept> closed;  // after the lock is released
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   closed.swap(outdated_);
   auto first = kept_.begin();
   for (; first != kept_.end() && first->given_back < since; ++first) {

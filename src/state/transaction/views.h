@@ -13,11 +13,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <vector>
 
 #include "base/clock.h"
 #include "base/memory_budget.h"
+#include "base/mutex.h"
 #include "executor/private_view.h"
 #include "sql/read_pool.h"
 
@@ -59,12 +59,12 @@ class Views {
   std::atomic<std::size_t> schema_bytes_{0};
   std::size_t spare_bytes_ = 0;  // of the unused views and read connections, at the last drop_unused()
 
-  mutable std::mutex mutex_;  // guards the rest
-  std::vector<Kept> kept_;    // the oldest first
-  std::vector<Kept> outdated_;  // closing takes too long for a network thread
-  std::int64_t schema_version_ = 0;
-  std::size_t places_ = 0, taken_places_ = 0;
-  std::size_t restored_ = 0;  // since the last new place, in bytes of schema that take as long to parse
+  mutable Mutex mutex_;
+  std::vector<Kept> kept_ RQ_GUARDED_BY(mutex_);    // the oldest first
+  std::vector<Kept> outdated_ RQ_GUARDED_BY(mutex_);  // closing takes too long for a network thread
+  std::int64_t schema_version_ RQ_GUARDED_BY(mutex_) = 0;
+  std::size_t places_ RQ_GUARDED_BY(mutex_) = 0, taken_places_ RQ_GUARDED_BY(mutex_) = 0;
+  std::size_t restored_ RQ_GUARDED_BY(mutex_) = 0;  // since the last new place, in bytes of schema as costly to parse
 };
 
 }  // namespace rq::transaction
