@@ -2,51 +2,33 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "shell/backfill.h"
 #include "sql/parser.h"
+#include "sql/tokens.h"
 
 namespace rq::shell {
 namespace {
 
-constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
-
-bool is_blank(char c) { return c == ' ' || c == '\t' || c == '\n' || c == '\r' || c == '\f'; }
-bool is_digit(char c) { return c >= '0' && c <= '9'; }
-bool is_word(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || is_digit(c) || c == '_' || c == '$' ||
-         static_cast<unsigned char>(c) >= 0x80;
-}
-
-bool same_word(std::string_view a, std::string_view upper) {
-  return a.size() == upper.size() && std::equal(a.begin(), a.end(), upper.begin(), [](char x, char y) {
-           return (x >= 'a' && x <= 'z' ? x - 32 : x) == y;
-         });
-}
 template <std::size_t N>
 bool one_of(std::string_view word, const std::array<std::string_view, N>& words) {
-  return std::any_of(words.begin(), words.end(), [word](std::string_view w) { return same_word(word, w); });
+  return std::any_of(words.begin(), words.end(), [word](std::string_view w) { return equal_but_case(word, w); });
 }
 
-// The token that begins at sql[at], which is no blank and begins no comment.
+// The token that begins at sql[at], which is no blank and begins no comment. Unlike sql::next_token(), it keeps the
+// quotes, joins the parts of a number, and splits parameters and blobs.
 Token token_at(std::string_view sql, std::size_t at) {
   const char c = sql[at];
-  std::size_t end = at + 1;
+  std::size_t end = at;
   if (c == '\'' || c == '"' || c == '`' || c == '[') {
-    const char close = c == '[' ? ']' : c;
-    bool closed = false;
-    for (; end < sql.size() && !closed; ++end) {
-      if (sql[end] != close) continue;
-      if (c != '[' && end + 1 < sql.size() && sql[end + 1] == close)
-        ++end;
-      else
-        closed = true;
-    }
+    const bool closed = sql::next_token(sql, end).text.end() != sql.end();
     return {c == '\'' ? Token::Kind::String : Token::Kind::Quoted, sql.substr(at, end - at), at, closed};
   }
-  if (!is_word(c)) return {Token::Kind::Punctuation, sql.substr(at, 1), at, true};
-  while (end < sql.size() && (is_word(sql[end]) || (is_digit(c) && sql[end] == '.'))) ++end;
-  return {is_digit(c) ? Token::Kind::Number : Token::Kind::Word, sql.substr(at, end - at), at, true};
+  if (!sql::is_name(c)) return {Token::Kind::Punctuation, sql.substr(at, 1), at, true};
+  const bool is_number = c >= '0' && c <= '9';
+  while (end < sql.size() && (sql::is_name(sql[end]) || (is_number && sql[end] == '.'))) ++end;
+  return {is_number ? Token::Kind::Number : Token::Kind::Word, sql.substr(at, end - at), at, true};
 }
 
 // Follows the tokens of one statement and knows whether a semicolon ends it: within CREATE TRIGGER only the one behind
@@ -61,11 +43,11 @@ class StatementState {
       return false;
     }
     if (words_ < 4 && token.kind == Token::Kind::Word) {
-      if (words_ == 0) create_ = same_word(token.text, "CREATE");
-      if (create_ && words_ > 0 && same_word(token.text, "TRIGGER")) trigger_ = true;
+      if (words_ == 0) create_ = equal_but_case(token.text, "CREATE");
+      if (create_ && words_ > 0 && equal_but_case(token.text, "TRIGGER")) trigger_ = true;
     }
-    if (trigger_ && !in_body_ && token.kind == Token::Kind::Word && same_word(token.text, "BEGIN")) in_body_ = true;
-    after_end_ = trigger_ && after_semicolon_ && token.kind == Token::Kind::Word && same_word(token.text, "END");
+    if (trigger_ && token.kind == Token::Kind::Word && equal_but_case(token.text, "BEGIN")) in_body_ = true;
+    after_end_ = trigger_ && after_semicolon_ && token.kind == Token::Kind::Word && equal_but_case(token.text, "END");
     after_semicolon_ = false;
     ++words_;
     return false;
@@ -80,24 +62,15 @@ class StatementState {
 }  // namespace
 
 std::optional<Token> Tokenizer::next() {
-  while (at_ < sql_.size()) {
-    const std::string_view rest = sql_.substr(at_);
-    if (is_blank(rest[0])) {
-      ++at_;
-    } else if (rest.starts_with(kByteOrderMark)) {  // between files that were put together; SQLite skips it, too
-      at_ += kByteOrderMark.size();
-    } else if (rest.starts_with("--")) {
-      at_ += std::min(rest.find('\n'), rest.size() - 1) + 1;
-    } else if (rest.starts_with("/*")) {
-      const std::size_t end = rest.find("*/", 2);
-      open_comment_ = end == std::string_view::npos;
-      at_ = open_comment_ ? sql_.size() : at_ + end + 2;
-    } else {
-      const Token token = token_at(sql_, at_);
-      at_ += token.text.size();
-      return token;
-    }
+  if (at_ == sql_.size()) return std::nullopt;
+  const std::size_t from = std::exchange(at_, sql::skip_blank(sql_, at_));
+  if (at_ < sql_.size()) {
+    const Token token = token_at(sql_, at_);
+    at_ += token.text.size();
+    return token;
   }
+  const std::string longer = std::string(sql_.substr(from)) + "\n;";  // only an open comment includes the next line
+  open_comment_ = sql::skip_blank(longer, 0) == longer.size();
   return std::nullopt;
 }
 
@@ -118,7 +91,7 @@ bool begins_statement(std::string_view line) {
   if (text.starts_with('.') || text.starts_with('\\')) return true;
   const Tokens tokens = tokenize(text.substr(0, 200));
   const std::size_t words = tokens.list.size() - (!tokens.list.empty() && tokens.list.back().text == ";" ? 1 : 0);
-  if (words == 2 && same_word(tokens.list.front().text, "USE")) return true;  // alone it can be a column's name
+  if (words == 2 && equal_but_case(tokens.list.front().text, "USE")) return true;  // alone it can be a column's name
   return !tokens.list.empty() && one_of(tokens.list.front().text, kStarters);
 }
 
