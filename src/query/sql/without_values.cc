@@ -11,6 +11,7 @@
 #include "base/letters.h"
 #include "sql/connection.h"
 #include "sql/short_reads.h"
+#include "sql/tokens.h"
 
 namespace rq::sql {
 namespace {
@@ -26,70 +27,41 @@ enum class Kind : std::uint8_t {
   Value,      // the same, and hidden
   Other,
 };
-struct Token {
+struct Lexeme {
   Kind kind = Kind::Other;
   bool spaced = false;  // white space precedes it
   std::string_view text;
 };
-using Tokens = std::span<Token>;
+using Tokens = std::span<Lexeme>;
 
 // ---- tokens
 
-bool starts_word(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' || static_cast<unsigned char>(c) >= 0x80;
-}
 bool is_digit(char c) { return c >= '0' && c <= '9'; }
-bool in_word(char c) { return starts_word(c) || is_digit(c) || c == '$'; }
 bool is_control(char c) { return static_cast<unsigned char>(c) < 0x20; }
 
-// Splits a text into tokens. Literals come as `?`.
+// Splits a text into tokens. Literals come as `?`; unlike next_token(), it hides whatever may be one.
 class Lexer {
  public:
   explicit Lexer(std::string_view sql) : sql_(sql) {}
 
-  std::optional<Token> next() {
-    const bool spaced = skip_blank();
+  std::optional<Lexeme> next() {
+    const std::size_t last_end = at_;
+    while ((at_ = skip_blank(sql_, at_)) < sql_.size() && is_control(sql_[at_])) ++at_;
+    const bool spaced = at_ != last_end;
     if (at_ >= sql_.size()) return std::nullopt;
     const std::size_t begin = at_;
     const Kind kind = read();
-    if (kind == Kind::Value) return Token{Kind::Other, spaced, "?"};
-    return Token{kind, spaced, sql_.substr(begin, at_ - begin)};
+    if (kind == Kind::Value) return Lexeme{Kind::Other, spaced, "?"};
+    return Lexeme{kind, spaced, sql_.substr(begin, at_ - begin)};
   }
 
  private:
   char peek(std::size_t ahead = 0) const { return at_ + ahead < sql_.size() ? sql_[at_ + ahead] : '\0'; }
-  void skip_past(std::string_view end, std::size_t from) {
-    const std::size_t found = sql_.find(end, from);
-    at_ = found == std::string_view::npos ? sql_.size() : found + end.size();
-  }
-
-  bool skip_blank() {
-    for (const std::size_t begin = at_;;) {
-      const char c = peek();
-      if (at_ < sql_.size() && (c == ' ' || is_control(c))) {
-        ++at_;
-      } else if (c == '-' && peek(1) == '-') {
-        skip_past("\n", at_);
-      } else if (c == '/' && peek(1) == '*') {
-        skip_past("*/", at_ + 2);
-      } else {
-        return at_ != begin;
-      }
-    }
-  }
-
-  // Returns whether the closing quote was found. A doubled one does not close.
-  bool skip_quoted(char close) {
-    for (;;) {
-      const std::size_t found = sql_.find(close, at_ + 1);
-      at_ = found == std::string_view::npos ? sql_.size() : found + 1;
-      if (found == std::string_view::npos || close == ']' || peek() != close) return found != std::string_view::npos;
-    }
-  }
 
   Kind read_quoted(char open) {
     const std::size_t begin = at_;
-    if (!skip_quoted(open == '[' ? ']' : open) || open == '\'') return Kind::Value;
+    const bool is_closed = next_token(sql_, at_).text.end() != sql_.end();
+    if (!is_closed || open == '\'') return Kind::Value;
     const std::string_view text = sql_.substr(begin, at_ - begin);
     // ARRAY['a'] of another dialect is a name for SQLite.
     if (open != '"') return text.find_first_of("'\"") == std::string_view::npos ? Kind::Name : Kind::Value;
@@ -104,16 +76,16 @@ class Lexer {
       return read_quoted('\'');
     }
     if (is_digit(c) || (c == '.' && is_digit(peek(1)))) {
-      while (in_word(peek()) || peek() == '.' || ((peek() == '+' || peek() == '-') && (sql_[at_ - 1] | 0x20) == 'e'))
+      while (is_name(peek()) || peek() == '.' || ((peek() == '+' || peek() == '-') && (sql_[at_ - 1] | 0x20) == 'e'))
         ++at_;
       return Kind::Value;
     }
     ++at_;
     if (c == '?')
       while (is_digit(peek())) ++at_;
-    if (starts_word(c) || c == '@' || c == ':' || c == '$' || c == '#')
-      while (in_word(peek())) ++at_;
-    return starts_word(c) ? Kind::Word : Kind::Other;
+    if (is_name(c) || c == '@' || c == ':' || c == '#')
+      while (is_name(peek())) ++at_;
+    return is_name(c) && c != '$' ? Kind::Word : Kind::Other;
   }
 
   std::string_view sql_;
@@ -137,7 +109,7 @@ std::string shortened(std::string text, std::size_t length_max) {
 std::optional<std::string> plain_text(std::string_view sql, std::size_t length_max) {
   std::string out;
   for (Lexer lexer(sql); out.size() <= length_max;) {
-    const std::optional<Token> token = lexer.next();
+    const std::optional<Lexeme> token = lexer.next();
     if (!token) break;
     if (token->kind == Kind::Undecided) return std::nullopt;
     append(out, token->spaced, token->text.substr(0, length_max + 1));
@@ -147,7 +119,7 @@ std::optional<std::string> plain_text(std::string_view sql, std::size_t length_m
 
 std::string text_of(Tokens tokens, std::size_t length_max) {
   std::string out;
-  for (const Token& token : tokens) {
+  for (const Lexeme& token : tokens) {
     const bool hidden = token.kind == Kind::Undecided || token.kind == Kind::Value;
     append(out, token.spaced, hidden ? "?" : token.text.substr(0, length_max + 1));
   }
@@ -158,7 +130,7 @@ std::string text_of(Tokens tokens, std::size_t length_max) {
 template <class Visit>
 void for_each_statement(Tokens tokens, const Visit& visit) {
   while (!tokens.empty()) {
-    const auto size = static_cast<std::size_t>(std::ranges::find(tokens, ";", &Token::text) - tokens.begin());
+    const auto size = static_cast<std::size_t>(std::ranges::find(tokens, ";", &Lexeme::text) - tokens.begin());
     visit(tokens.first(size));
     tokens = tokens.subspan(std::min(size + 1, tokens.size()));
   }
@@ -188,7 +160,7 @@ void mark_columns(Tokens tokens, std::size_t open) {
   const bool creates = is_one_of(tokens, table - 1, {"TABLE"}) ||
                        (is_one_of(tokens, table - 1, {"EXISTS"}) && is_one_of(tokens, table - 4, {"TABLE"}));
   if (!inserts && !creates) return;
-  std::vector<Token*> columns;
+  std::vector<Lexeme*> columns;
   std::size_t i = open + 1;
   for (int depth = 1; i < tokens.size() && depth > 0; ++i) {
     if (depth == 1 && tokens[i].kind == Kind::Undecided && is_one_of(tokens, i - 1, {"(", ","}))
@@ -196,7 +168,7 @@ void mark_columns(Tokens tokens, std::size_t open) {
     depth += tokens[i].text == "(" ? 1 : tokens[i].text == ")" ? -1 : 0;
   }
   if (inserts && !is_one_of(tokens, i, {"VALUES", "SELECT", "WITH"})) return;  // the client forgot VALUES
-  for (Token* column : columns) column->kind = Kind::Name;
+  for (Lexeme* column : columns) column->kind = Kind::Name;
 }
 
 bool is_compiled(Tokens statement) {
@@ -207,7 +179,7 @@ void mark_names(Tokens statement) {
   // These take names as values, and the arguments of a virtual table have no grammar.
   bool opaque = false;
   for (std::size_t i = 0; i < statement.size(); ++i) {
-    Token& token = statement[i];
+    Lexeme& token = statement[i];
     opaque = opaque || is_one_of(statement, i, {"PRAGMA", "ATTACH", "DETACH", "VACUUM"}) ||
              (is_one_of(statement, i, {"USING"}) && !is_one_of(statement, i + 1, {"("}));
     if (!opaque && token.text == "(") mark_columns(statement, i);
@@ -220,26 +192,26 @@ void mark_names(Tokens statement) {
 }
 
 // Of a text that is too long for the compiler, nothing stays undecided.
-std::vector<Token> tokens_of(std::string_view sql, std::size_t length_max) {
-  std::vector<Token> tokens;
+std::vector<Lexeme> tokens_of(std::string_view sql, std::size_t length_max) {
+  std::vector<Lexeme> tokens;
   std::size_t bytes = 0;
   for (Lexer lexer(sql); bytes <= std::max(kCompiledMax, length_max);) {
-    const std::optional<Token> token = lexer.next();
+    const std::optional<Lexeme> token = lexer.next();
     if (!token) break;
     bytes += token->text.size() + (token->spaced ? 1 : 0);
     tokens.push_back(*token);
   }
   for_each_statement(tokens, mark_names);
-  for (Token& token : tokens)
+  for (Lexeme& token : tokens)
     if (bytes > kCompiledMax && token.kind == Kind::Undecided) token.kind = Kind::Value;
   return tokens;
 }
 
-bool has_undecided(Tokens tokens) { return std::ranges::find(tokens, Kind::Undecided, &Token::kind) != tokens.end(); }
+bool has_undecided(Tokens tokens) { return std::ranges::find(tokens, Kind::Undecided, &Lexeme::kind) != tokens.end(); }
 
 // ---- names by the compiler
 
-std::string name_of(const Token& token) {
+std::string name_of(const Lexeme& token) {
   std::string name;
   for (std::size_t i = 1; i + 1 < token.text.size(); i += token.text[i] == '"' ? 2U : 1U) name += token.text[i];
   return name;
@@ -263,7 +235,7 @@ class Judge final : private Authorizer {
     for (; verdict.missing != nullptr; verdict = compile(nullptr)) verdict.missing->kind = Kind::Value;
     if (!verdict.compiles) return;
     const std::set<std::string> used = columns_;
-    for (Token& token : tokens_) {
+    for (Lexeme& token : tokens_) {
       if (token.kind != Kind::Undecided) continue;
       if (used.contains(lower_case(name_of(token))) || compile(&token).refused) token.kind = Kind::Name;
     }
@@ -272,7 +244,7 @@ class Judge final : private Authorizer {
  private:
   struct Verdict {
     bool compiles = false, refused = false;  // neither: a limit was reached, or the database could not be read
-    Token* missing = nullptr;                // undecided, and no column has its name
+    Lexeme* missing = nullptr;                // undecided, and no column has its name
   };
 
   int authorize(Connection& /*connection*/, int action, const char* /*table*/, const char* column,
@@ -282,11 +254,11 @@ class Judge final : private Authorizer {
     return SQLITE_OK;
   }
 
-  Verdict compile(const Token* renamed) {
+  Verdict compile(const Lexeme* renamed) {
     if (clock_.now() >= deadline_) return {};
     std::string text;
-    std::vector<std::pair<std::size_t, Token*>> offsets;
-    for (Token& token : tokens_) {
+    std::vector<std::pair<std::size_t, Lexeme*>> offsets;
+    for (Lexeme& token : tokens_) {
       if (token.kind != Kind::Undecided) {
         append(text, token.spaced, token.kind == Kind::Value ? " '' " : token.text);
         continue;
@@ -320,13 +292,13 @@ class Judge final : private Authorizer {
 
 std::string without_values(std::string_view sql, std::size_t length_max) {
   if (std::optional<std::string> plain = plain_text(sql, length_max)) return *std::move(plain);
-  std::vector<Token> tokens = tokens_of(sql, length_max);
+  std::vector<Lexeme> tokens = tokens_of(sql, length_max);
   return text_of(tokens, length_max);
 }
 
 std::string without_values(std::string_view sql, std::size_t length_max, Connection& connection, const Clock& clock,
                            SteadyTime deadline) {
-  std::vector<Token> tokens = tokens_of(sql, length_max);
+  std::vector<Lexeme> tokens = tokens_of(sql, length_max);
   for_each_statement(tokens, [&](Tokens statement) {
     if (has_undecided(statement)) Judge(statement, connection, clock, deadline).decide();
   });
@@ -335,10 +307,10 @@ std::string without_values(std::string_view sql, std::size_t length_max, Connect
 
 Shape shape_of(std::string_view sql, std::size_t length_max) {
   if (std::optional<std::string> plain = plain_text(sql, length_max)) return {*std::move(plain)};
-  std::vector<Token> tokens = tokens_of(sql, length_max);
+  std::vector<Lexeme> tokens = tokens_of(sql, length_max);
   if (!has_undecided(tokens)) return {text_of(tokens, length_max)};
   Shape shape{.undecided = true};
-  for (const Token& token : tokens) append(shape.text, token.spaced, token.kind == Kind::Value ? "?" : token.text);
+  for (const Lexeme& token : tokens) append(shape.text, token.spaced, token.kind == Kind::Value ? "?" : token.text);
   return shape;
 }
 
