@@ -1,6 +1,9 @@
 // RowLocks: what the transactions and single writes of one database share while it has PRAGMA row_locks
 // (docs/design/0037-row-locks.md). It must outlive every Gate::Pass.
 //
+// The LockTable decides between these parties, also where it locks a table or the database. The Gate, whose sharers
+// they are, decides between them and all other writers: serial transactions, and writes that take no row locks.
+//
 // Threads: any. Crash behavior: it stores nothing.
 #pragma once
 
