@@ -82,6 +82,8 @@ def test_series_are_labelled_and_those_of_main_stay_as_they_are():
         node.args += ["-history-verify-int", "1h"]
         cluster.start()
         node.execute(TABLE)
+        # Until then, there is a finding, whose series disappears.
+        wait_for(lambda: metrics(node).get("rqlite_history_verify_last_success_time"), "the first test restore")
         before = metrics(node)
         assert not any("rqlite_database" in name for name in before.types)
         assert not {"database", "databases"} & set(node.status())
