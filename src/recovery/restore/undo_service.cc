@@ -122,7 +122,7 @@ void UndoService::stop() {
 }
 
 void UndoService::status(JsonTree& tree) const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   if (!progress_) return;
   tree["undo"]["phase"] = progress_->phase;
   tree["undo"]["done"] = progress_->done;
@@ -130,7 +130,7 @@ void UndoService::status(JsonTree& tree) const {
 }
 
 void UndoService::set_progress(std::optional<history::Progress> progress) {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   progress_ = std::move(progress);
 }
 

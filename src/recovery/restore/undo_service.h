@@ -10,12 +10,12 @@
 
 #include <atomic>
 #include <functional>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "base/json_tree.h"
+#include "base/mutex.h"
 #include "base/workers.h"
 #include "database/node.h"
 #include "history/archiver.h"
@@ -55,8 +55,8 @@ class UndoService {
   Restorer restorer_;  // its directory belongs to `undo-0`
   const std::atomic<bool>& stopping_;
 
-  mutable std::mutex mutex_;  // guards progress_
-  std::optional<history::Progress> progress_;
+  mutable Mutex mutex_;
+  std::optional<history::Progress> progress_ RQ_GUARDED_BY(mutex_);
   Workers lists_{"writes", 2, 8}, undos_{"undo", 1, 4};
 };
 
