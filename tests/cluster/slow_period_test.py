@@ -144,6 +144,16 @@ def test_the_record_has_no_values_and_outlives_its_leader():
         third.wait_log("SELECT ? AS logged")
 
 
+def test_the_scan_of_an_idempotent_write_is_counted():
+    with Cluster(1) as cluster:
+        node = cluster.start().leader()
+        node.execute(*TABLE)
+        with contextlib.closing(rqlitepp.connect(f"rqlite://127.0.0.1:{node.http}", isolation_level=None)) as db:
+            for _ in range(90):
+                db.execute("DELETE FROM t WHERE v = ?", [0])
+        assert cause(node, "scan")["indexes"] == ['CREATE INDEX "t_v_idx" ON "t" ("v");']
+
+
 def test_an_outage_is_one_problem():
     with Cluster(3, SHORT_TIMEOUTS) as cluster:
         survivor, *others = cluster.start().nodes
