@@ -222,7 +222,8 @@ std::vector<Diagnosis> diagnose(const std::vector<pb::Workload>& workloads) {
   std::vector<Diagnosis> out;
   for (const Expense& expense : sum.expenses()) {
     out.push_back(diagnose_expense(expense));
-    if (!expense.indexes().empty()) out.back().advice = "an index is missing, and the query planner would use it";
+    if (!expense.indexes().empty())
+      out.back().advice = "this index was missing then, and the query planner would use it";
   }
   return out;
 }

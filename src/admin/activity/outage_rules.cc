@@ -14,6 +14,7 @@ constexpr std::int64_t kSameIncidentMs = 10'000;
 
 struct Incident {
   std::int64_t from_ms = 0, to_ms = 0, leaderless_ms = 0;
+  std::int64_t longest_ms = 0, down_together = 0;  // without a leader, uninterrupted; nodes
   std::uint64_t waited_us = 0, failed = 0;
   std::set<std::string> nodes = {}, down = {};
 };
@@ -44,12 +45,19 @@ std::vector<Incident> times_without_majority(const std::vector<Incident>& episod
   }
   std::vector<Incident> out;
   int affected = 0;
-  std::int64_t since_ms = 0;
+  std::int64_t since_ms = 0, begun_ms = 0;
   for (const auto& [time_ms, change] : changes) {
     if (2 * affected > nodes) {
       if (out.empty() || since_ms > out.back().to_ms + kSameIncidentMs) out.push_back({.from_ms = since_ms});
-      out.back().to_ms = time_ms;
-      out.back().leaderless_ms += time_ms - since_ms;
+      Incident& one = out.back();
+      if (since_ms != one.to_ms) begun_ms = since_ms;
+      one.to_ms = time_ms;
+      one.leaderless_ms += time_ms - since_ms;
+      one.longest_ms = std::max(one.longest_ms, time_ms - begun_ms);
+      const auto is_down = [since_ms](const Incident& episode) {
+        return !episode.down.empty() && episode.from_ms <= since_ms && since_ms < episode.to_ms;
+      };
+      one.down_together = std::max<std::int64_t>(one.down_together, std::ranges::count_if(episodes, is_down));
     }
     affected += change;
     since_ms = time_ms;
@@ -77,14 +85,15 @@ Diagnosis diagnose_cluster(const Incident& one, int nodes) {
   for (const std::string& node : one.down) down += (down.empty() ? "" : ", ") + node;
   if (!down.empty())
     down = one.down.size() == 1 ? " while node " + down + " was down" : " while nodes " + down + " were down";
+  if (one.down.size() > 1 && one.down_together < 2) down += " in turn";
   const std::string lasted = " for " + length_of(one.leaderless_ms) + down;
-  if (std::ssize(one.down) >= nodes)
+  if (one.down_together >= nodes)
     return describe_incident(one, one.leaderless_ms,
                              {{},
                               "restart",
                               "Restart: the database was unavailable" + lasted,
                               "the nodes' logs say why they stopped; run at least three, and restart one at a time"});
-  if (one.leaderless_ms >= kElectionMs || 2 * std::ssize(one.down) > nodes)
+  if (one.longest_ms >= kElectionMs || 2 * one.down_together > nodes)
     return describe_incident(one, one.leaderless_ms,
                              {{},
                               "outage",

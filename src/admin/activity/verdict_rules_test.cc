@@ -130,6 +130,16 @@ TEST_F(VerdictTest, RepeatedElectionsAreOneIncident) {
   EXPECT_EQ(verdict().text, "2 problems cost clients about 16.0 s");
 }
 
+TEST_F(VerdictTest, ARollingRestartIsNoOutage) {
+  for (const auto& [node, second] : {std::pair("n1", 100), std::pair("n2", 108), std::pair("n3", 116)}) {
+    be_down(node, second, second + 3);
+    lose_leader(second == 100 ? "n2" : "n1", second, second + 2);
+  }
+  EXPECT_EQ(problems(), "");
+  ASSERT_EQ(verdict().causes.size(), 1U);
+  EXPECT_EQ(verdict().causes[0].summary, "Election: a new leader was elected while nodes n1, n2, n3 were down in turn");
+}
+
 TEST_F(VerdictTest, AScanThatBlocksWritersIsOneProblem) {
   Expense scan = spent(Expense::STATEMENT, 1, 500'000, "DELETE a");
   scan.set_scanned(2'000'000);
