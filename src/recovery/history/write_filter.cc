@@ -80,6 +80,11 @@ std::vector<std::string> tables_of(std::string_view sql) {
   return tables;
 }
 
+bool is_step_of_undo(const pb::Statement& statement) {
+  const std::vector<std::string> tables = tables_of(statement.sql());
+  return !tables.empty() && tables.front().starts_with("rq_undo_");
+}
+
 Result<WriteFilter> WriteFilter::make(Options options) {
   WriteFilter filter;
   std::size_t count = 0;
@@ -116,9 +121,11 @@ bool WriteFilter::selects(const pb::Request& request) const {
   if (!options_.user.empty() && options_.user != request.author().user()) return false;
   if (!options_.table.empty() && std::ranges::none_of(all, [this](const auto& one) { return has_table(one); }))
     return false;
-  return std::ranges::all_of(statements_, [&all](const Words& words) {
+  const auto is_found = [&all](const Words& words) {
     return std::ranges::any_of(all, [&words](const pb::Statement& one) { return has_words(one, words); });
-  });
+  };
+  return statements_.empty() ||
+         (std::ranges::all_of(statements_, is_found) && std::ranges::none_of(all, is_step_of_undo));
 }
 
 bool WriteFilter::points_to(const pb::Statement& statement) const {

@@ -40,6 +40,7 @@ struct WriteRange {
 
 // The tables that the statements name as their target, without those that triggers and foreign keys change.
 std::vector<std::string> tables_of(std::string_view sql);
+bool is_step_of_undo(const pb::Statement& statement);  // it changes a temporary table of an undo's script
 
 class WriteFilter {
  public:
@@ -47,7 +48,7 @@ class WriteFilter {
     std::string user, table;
     // One statement must have each of its words in its SQL or values, in any order and case. Punctuation, underscores
     // and placeholders do not count, so a statement from any log finds what an ORM sent. Semicolons separate the words
-    // of several statements.
+    // of several statements. It never selects an undo, whose checks name tables that it does not change.
     std::string text;
   };
   static constexpr std::size_t kWordsMax = 500;

@@ -38,6 +38,12 @@ TEST(WriteFilter, RequiresTheWordsInOneStatement) {
   EXPECT_FALSE(WriteFilter::make({.text = "%s; COMMIT"}));
 }
 
+TEST(WriteFilter, FindsAnUndoByItsTablesButNotByItsWords) {
+  const pb::Request undo = request_with({"CREATE TABLE temp.rq_undo_counts(correct)", "UPDATE product SET price = 1"});
+  EXPECT_FALSE(text_finds("update product", undo));
+  EXPECT_TRUE(WriteFilter::make({.table = "product"})->selects(undo));
+}
+
 TEST(WriteFilter, TakesOnlyTheTargetForTheTable) {
   using Tables = std::vector<std::string>;
   EXPECT_EQ(tables_of("INSERT OR IGNORE INTO main.\"a b\" SELECT * FROM c; SELECT 1; DROP TABLE IF EXISTS [d]"),

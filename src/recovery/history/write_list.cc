@@ -12,7 +12,6 @@
 namespace rq::history {
 namespace {
 
-constexpr std::string_view kTablesOfUndo = "rq_undo_";  // the temporary ones of its script
 constexpr std::size_t kLinesMax = 3, kTablesMax = 10, kHalfLineBytes = 200, kShapeBytes = 2000;
 
 // The condition and the values are at the end.
@@ -36,7 +35,7 @@ void WriteList::add(const Mark& mark, const std::vector<Write>& writes, std::siz
   for (const pb::Statement& statement : request.statements()) {
     const std::vector<std::string> tables = tables_of(statement.sql());
     if (tables.empty()) continue;
-    if (tables.front().starts_with(kTablesOfUndo)) {
+    if (is_step_of_undo(statement)) {
       is_undo = true;
       continue;
     }
