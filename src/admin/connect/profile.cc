@@ -2,6 +2,7 @@
 
 #include <re2/re2.h>
 
+#include <algorithm>
 #include <filesystem>
 
 #include "base/address.h"
@@ -10,6 +11,20 @@
 
 namespace rq::connect {
 namespace {
+
+constexpr std::string_view kSqlAlchemy = "sqlite+rqlitepp://";
+
+// SQLAlchemy's URLs have TLS, and usually the hosts, among their options.
+std::string in_driver_form(std::string url) {
+  if (!url.starts_with(kSqlAlchemy)) return url;
+  std::string hosts;
+  RE2::PartialMatch(url, "[?&]host=([^&]*)", &hosts);
+  const bool has_tls = RE2::PartialMatch(url, "(?i)[?&]tls=(on|true|yes|1)(&|$)");
+  url.erase(0, kSqlAlchemy.size());
+  const std::size_t end = std::min(url.find_first_of("/?"), url.size());
+  if (!hosts.empty()) url.insert(end, (end == 0 || url[end - 1] == '@' ? "" : ",") + hosts);
+  return (has_tls ? "rqlites://" : "rqlite://") + url;
+}
 
 // No error quotes the URL, which has a secret. Options other than those of TLS are for drivers.
 Result<Profile> read_url(std::string_view url) {
@@ -35,11 +50,11 @@ Result<Profile> read_url(std::string_view url) {
 
 bool is_driver_url(std::string_view text) {
   if (text.starts_with("jdbc:")) text.remove_prefix(5);
-  return text.starts_with("rqlite://") || text.starts_with("rqlites://");
+  return text.starts_with("rqlite://") || text.starts_with("rqlites://") || text.starts_with(kSqlAlchemy);
 }
 
 Result<Profile> read_profile(const std::string& path) {
-  if (is_driver_url(path)) return read_url(path);
+  if (is_driver_url(path)) return read_url(in_driver_form(path));
   Profile values;
   std::string password;
   config::FlagSet keys("rqlite", {});

@@ -32,6 +32,12 @@ TEST(Profile, SkipsTheOptionsOfDrivers) {
   EXPECT_EQ(profile, expected);
 }
 
+TEST(Profile, ReadsTheUrlOfSqlAlchemy) {
+  EXPECT_EQ(read_profile("sqlite+rqlitepp://u:p@/shop?host=db1:5,db2&tls=on&ca=ca.pem").value(),
+            read_profile("rqlites://u:p@db1:5,db2/shop?ca=ca.pem").value());
+  EXPECT_EQ(read_profile("sqlite+rqlitepp://db1/shop?tls=off").value(), read_profile("rqlite://db1/shop").value());
+}
+
 TEST(Profile, RefusesAMalformedUrlWithoutQuotingIt) {
   for (const char* const url : {"rqlite://", "rqlite://u:hush@", "rqlite://u:hush/x@h/shop", "rqlite://u:hush?x@h",
                                 "rqlite://u:12?hush@h", "rqlite://u:hush@h:x", "rqlite://u:hush@h/d/shop"}) {
