@@ -155,6 +155,7 @@ def test_a_terminal_confirms_and_learns_what_changed_meanwhile():
         node.execute(SHOP)
         node.execute("UPDATE shop_product SET price = 0")
         with Terminal(node.http) as terminal:
+            terminal.keys(".udno\r", r"Did you mean \.undo\?.*> $")
             terminal.keys(".undo update price\r", "Type undo to confirm: $")
             terminal.keys("yes\r", "not confirmed; nothing was changed.*> $")
             terminal.keys(".undo update price 0\r", "Type undo to confirm: $")

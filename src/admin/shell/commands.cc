@@ -7,6 +7,7 @@
 #include "base/go_text.h"
 #include "base/letters.h"
 #include "base/strings.h"
+#include "config/go_flags.h"
 #include "connect/settings.h"
 #include "shell/files.h"
 #include "shell/script.h"
@@ -282,7 +283,11 @@ void Session::execute(std::string_view text) {
   }
   if (refused_as_selection(text)) return;
   if (!is_command(text)) return execute_sql(text);
-  error("unknown command '" + std::string(text.substr(0, text.find(' '))) + "'. See .help");
+  std::vector<std::string_view> names;
+  for (const Command& known : commands()) names.emplace_back(known.name);
+  const std::string typed(text.substr(0, text.find(' '))), meant = config::nearest_name(typed, names);
+  const bool suggests = settings_.style == Style::Interactive && !meant.empty() && meant != typed;
+  error("unknown command '" + typed + "'. " + (suggests ? "Did you mean " + meant + "? " : "") + "See .help");
   // After a mistyped `.use NAME`, the rest of a script would run in the wrong database.
   const std::vector<std::string> words = argument_words(text);
   if (words.size() == 2 && words[1] != kMainDatabase && is_database_name(words[1]) &&

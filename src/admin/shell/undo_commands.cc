@@ -29,6 +29,7 @@ std::optional<Json> Session::request_writes(const std::string& target, bool appl
     error("this node's release does not support this command; connect to an upgraded node", 2);
   else
     report_history_error(*response, applies ? "the backup and load permissions" : "the backup permission");
+  if (!applies && response->status == 503) note("nothing was changed, so you can repeat the command");
   return std::nullopt;
 }
 
