@@ -28,8 +28,14 @@ def history_page(browser, args=(), kind=None):
             sync(cluster.leader())
         browser.open(cluster.followers()[0], "#/history")
         browser.wait(ARCHIVE, "to index")
+        wait_for_writes(browser)
         yield cluster, archive, indexes
         browser.open("about:blank", "")
+
+
+def wait_for_writes(browser):
+    """Their list moves the buttons below it."""
+    browser.wait(".found", "INSERT INTO t")
 
 
 def values(cluster):
@@ -62,7 +68,6 @@ def test_history_shows_the_last_test_restore(console):
 def test_history_finds_previews_and_undoes_a_write(console):
     browser, undo = console.browser, "section[aria-label='Undo a mistake']"
     with history_page(browser) as (cluster, _, _):
-        browser.wait(f"{undo} .found", "INSERT INTO t")
         cluster.leader().execute(['UPDATE "t" SET "v" = ?', "<b>"])
         cluster.leader().execute("UPDATE t SET v = 'later' WHERE id = 2")
         words = browser.find("input[name=text]")
@@ -77,6 +82,11 @@ def test_history_finds_previews_and_undoes_a_write(console):
         browser.click("Review again", undo)
         browser.button("Undo 1 write", undo)
         assert not browser.barriers(), browser.barriers()
+        browser.look(390, 800, "light")
+        assert browser.run(
+            f"const panel = document.querySelector({undo!r}); return panel.scrollWidth <= panel.clientWidth"
+        )
+        browser.look(1280, 900, "light")
         assert values(cluster) == "<b>later"
         browser.click("Undo 1 write", undo)
         browser.wait(f"{undo} .chosen", "Undid 1 write")
@@ -86,7 +96,6 @@ def test_history_finds_previews_and_undoes_a_write(console):
 def test_history_cancels_a_search(console):
     browser, undo = console.browser, "section[aria-label='Undo a mistake']"
     with history_page(browser, kind="s3") as (_, archive, _):
-        browser.wait(f"{undo} .found", "INSERT INTO t")
         released = threading.Event()
         archive.store.server.fault = lambda request: request.command == "GET" and released.wait(60)
         browser.click("Search", undo)
@@ -207,6 +216,7 @@ def test_history_respects_permissions(console):
         browser.driver.delete_all_cookies()
         browser.driver.refresh()
         log_in(browser, "ann", "p")
+        wait_for_writes(browser)
         browser.click("Undo…", PAST)
         confirm(browser)
         browser.wait(REWIND, "Rewound to")

@@ -1,6 +1,7 @@
 // Graphs over time: uPlot in the page's colours, with the values under the cursor in the legend.
 import uPlot from "../vendor/uplot.js";
 import { el, setText } from "./el.js";
+import { clock, day } from "./format.js";
 
 /**
  * @typedef {object} Series
@@ -14,7 +15,7 @@ import { el, setText } from "./el.js";
  * @property {string} [sync]  graphs of the same name share their cursor
  * @property {number} [height]
  * @property {boolean} [whole]  the axis has whole numbers only
- * @property {boolean} [bars]  later series cover earlier ones
+ * @property {boolean} [bars]  later series cover earlier ones, and the legend has their sums
  * @property {number} [least]  the axis reaches at least this value
  * @property {(index: number) => void} [onpick]  a click, with the index of the nearest time
  */
@@ -101,8 +102,12 @@ export class Chart {
   }
 
   #tell() {
-    const at = this.#plot?.cursor.idx ?? (this.#data[0]?.length ?? 0) - 1;
-    this.#values.forEach((value, i) => setText(value, this.#options.format(this.#data[i + 1]?.[at])));
+    const at = this.#plot?.cursor.idx;
+    const shown = (/** @type {(number | null | undefined)[]} */ values) => {
+      if (typeof at === "number") return values[at];
+      return this.#options.bars ? values.reduce((sum, value) => (sum ?? 0) + (value ?? 0), 0) : values.at(-1);
+    };
+    this.#values.forEach((value, i) => setText(value, this.#options.format(shown(this.#data[i + 1] ?? []))));
   }
 
   #fit() {
@@ -137,7 +142,8 @@ export class Chart {
             ...axis,
             size: 22,
             space: 60,
-            values: (_, times, _axis, _space, step) => times.map(step < kDay ? timeOfDay : day),
+            values: (_, times, _axis, _space, step) =>
+              times.map((time) => (step < kDay ? clock(time * 1000).slice(0, 5) : day(time * 1000).slice(5))),
           },
           {
             ...axis,
@@ -173,12 +179,5 @@ export class Chart {
   }
 }
 
-/** @param {number} seconds */
-const day = (seconds) => new Date(seconds * 1000).toLocaleDateString("en-GB", { day: "numeric", month: "short" });
-
 /** @param {Series} series @param {number} i */
 const colorOf = (series, i) => series.color ?? (i % 8) + 1;
-
-/** @param {number} seconds */
-const timeOfDay = (seconds) =>
-  new Date(seconds * 1000).toLocaleTimeString("en-GB", { hour: "2-digit", minute: "2-digit" });

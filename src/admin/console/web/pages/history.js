@@ -133,7 +133,7 @@ function testRestores(verify) {
   if (!verify) return ["Disabled. Enable it with -history-verify-int"];
   const { error, last_success_time: time, last_duration_ms: ms = 0 } = verify;
   return [
-    el("div", { text: time ? `Last succeeded at ${time}, in ${duration(ms)}` : "None has succeeded yet" }),
+    el("div", { text: time ? `Last succeeded at ${zoned(time)}, in ${duration(ms)}` : "None has succeeded yet" }),
     ...(error ? [el("div", { class: "error", text: `The last one failed: ${error}` })] : []),
   ];
 }

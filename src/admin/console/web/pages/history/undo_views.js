@@ -59,7 +59,17 @@ export function writesTable(list, choose) {
     );
   const action = (/** @type {Write} */ { id }) =>
     choose
-      ? el("button", { type: "button", text: "Review…", "aria-label": `Review write ${id}`, onclick: () => choose(id) })
+      ? el(
+          "span",
+          {},
+          el("button", {
+            type: "button",
+            text: "Review…",
+            "aria-label": `Review write ${id}`,
+            onclick: () => choose(id),
+          }),
+          ` ${id}`,
+        )
       : id;
   const rows = [...list.writes].reverse().map((one) => [action(one), zoned(one.time), one.user, statements(one)]);
   return el(
