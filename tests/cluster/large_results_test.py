@@ -185,9 +185,10 @@ def test_results_yield_the_disk_to_the_database():
             wait_for_no_temporary_files([node])
             with send(node, "/db/query", [text_rows(40)]) as connection:
                 response = connection.getresponse()
-                with open(disk + "/other", "wb") as other:
+                # The node closes the file too, if it is still filling the socket's buffer.
+                with open(spill_files(node)[0], "rb") as file, open(disk + "/other", "wb") as other:
                     os.posix_fallocate(other.fileno(), 0, 110 << 20)
-                wait_for(lambda: os.stat(spill_files(node)[0]).st_size == 0, "the temporary file to be emptied")
+                    wait_for(lambda: os.fstat(file.fileno()).st_size == 0, "the temporary file to be emptied")
                 assert_reset(response)
             assert digest(node, "/db/query", [text_rows(10)])[0] > 9_900_000  # from memory
             node.execute("DELETE FROM t")
