@@ -112,7 +112,14 @@ def test_the_procedures_of_the_guide():
         finally:
             drill.stop()
         reinstall(cluster, "-history-restore", "latest")
-        assert cluster.start().leader().rows("SELECT count(*) FROM orders") == [[4]]
+        node = cluster.start().leader()
+        assert node.rows("SELECT count(*) FROM orders") == [[4]]
+
+        cluster.shell("-e", ".sync")
+        wait_for(lambda: write(node, "UPDATE orders SET id = id") >= load["index"] - 2, "an index of the old timeline")
+        index = write(node, "DELETE FROM orders")
+        summary = history(cluster, "undo", "-index", index)
+        assert "DELETE FROM orders" in summary and "this is the newest" in summary, summary
 
 
 def test_the_file_is_all_or_nothing_however_it_reaches_the_shell():

@@ -228,9 +228,20 @@ class UndoCommand final : private sql::Cancellation {
     return std::pair(by_time ? from.index.next() : from.index, to.index);
   }
 
-  Result<> restore_states(const history::ReplayContext& context) {
+  // Indexes repeat after a restore. `history log` prints those of the newest timeline.
+  Result<history::Timeline> timeline_of_write() {
+    if (flags_.from) return command_.timeline_for(*flags_.from);
     const Index first = flags_.ids ? flags_.ids->first.index : Index{flags_.index};
-    RQ_TRY(const history::Timeline timeline, command_.timeline_for(flags_.from.value_or(history::Point::at(first))));
+    Result<history::Timeline> only = command_.timeline_for(history::Point::at(first));
+    if (only || only.error().code != Errc::BadRequest) return only;
+    RQ_TRY(history::Timeline newest, command_.timeline_for(history::Point()));
+    if (first < newest.begin || first > newest.tail.end.index) return only;
+    command_.warn("several timelines have had this index; this is the newest, and -timeline selects another");
+    return newest;
+  }
+
+  Result<> restore_states(const history::ReplayContext& context) {
+    RQ_TRY(const history::Timeline timeline, timeline_of_write());
     RQ_TRY(const auto entries, entries_in(timeline));
     RQ_TRY(const restore::Located present, command_.locate(history::Point()));
     present_ = present.mark;
