@@ -12,7 +12,6 @@ import json
 import os
 import random
 import shutil
-import subprocess
 from pathlib import Path
 
 from connections import threads
@@ -37,7 +36,7 @@ from databases_harness import (
     trash,
     wait_settled,
 )
-from disk_test import node_on_small_disk
+from disk_test import Mounts
 from harness import LONG, SHORT_TIMEOUTS, Cluster, raft_timeouts, run_tests, wait_for
 from ports import free_port
 
@@ -102,13 +101,13 @@ def test_a_shutdown_responds_to_a_change_of_the_catalog_that_still_waits():
 
 
 def test_a_create_that_fills_the_disk_leaves_no_directory():
-    with node_on_small_disk("200m") as (node, disk):
-        create_marked(node, "first")
-        usage = os.statvfs(disk)  # one more inode is enough for the directory, but not for its files
-        subprocess.check_call(["mount", "-o", f"remount,nr_inodes={usage.f_files - usage.f_ffree + 1}", disk])
-        assert node.request("PUT", "/databases/second?timeout=1s")[0] == 503
+    with Cluster(1) as cluster, Mounts() as mounts:
+        node = cluster.start().leader()
+        # The only free inode is enough for the directory, but not for its files. No other file of the node can take it.
+        mounts.mount("tmpfs", f"{node.dir}/databases", "-t", "tmpfs", "-o", "nr_inodes=2")
+        assert node.request("PUT", "/databases/new?timeout=1s")[0] == 503
         wait_for(lambda: ".tmp/" in node.log(), "the error in the unfinished directory")
-        drop(node, "second")
+        drop(node, "new")
         wait_for(lambda: not list(Path(node.dir).glob("databases/*.tmp")), "the directory to be removed")
 
 
