@@ -4,6 +4,7 @@
 #include <map>
 
 #include "base/letters.h"
+#include "base/strings.h"
 #include "sql/statements.h"
 #include "transaction/exclusive_uses.h"
 
@@ -17,7 +18,7 @@ constexpr std::uint64_t kLargeScanRows = 1000, kLoopCalls = 200, kLoopPercent = 
 std::uint64_t ratio_of(std::uint64_t sum, std::uint64_t count) { return sum / std::max<std::uint64_t>(count, 1); }
 
 std::string times_of(const Expense& one, const std::string& noun) {
-  return counted(one.count(), noun) + " took " + rounded_time(one.time_us()) + " (mean " +
+  return counted_text(one.count(), noun) + " took " + rounded_time(one.time_us()) + " (mean " +
          rounded_time(ratio_of(one.time_us(), one.count())) + ")";
 }
 
@@ -105,10 +106,6 @@ Diagnosis diagnose_statement(const Expense& one) {
 
 bool is_selective_scan(const Expense& expense) {
   return ratio_of(expense.scanned(), expense.count()) >= kLargeScanRows && expense.scanned() / 10 > expense.rows();
-}
-
-std::string counted(std::uint64_t count, const std::string& noun) {
-  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
 }
 
 std::string rounded_time(std::uint64_t microseconds) {

@@ -21,7 +21,6 @@ inline constexpr int kExpensesSummed = 200;
 inline std::int64_t minute_of(std::int64_t time_ms) { return time_ms / kMinuteMs * kMinuteMs; }
 inline std::uint64_t whole_us(std::chrono::nanoseconds time) { return static_cast<std::uint64_t>(time.count() / 1000); }
 std::string rounded_time(std::uint64_t microseconds);
-std::string counted(std::uint64_t count, const std::string& noun);  // "2 calls"
 
 // An estimate of the time that clients have lost, by which everything is ranked.
 std::uint64_t cost_us(const pb::Expense& expense);

@@ -5,6 +5,8 @@
 #include <set>
 #include <string>
 
+#include "base/strings.h"
+
 namespace rq::activity {
 namespace {
 
@@ -76,13 +78,12 @@ Diagnosis describe_incident(const Incident& one, std::int64_t least_ms, Diagnosi
   out.expense.set_last_ms(one.to_ms);
   for (const std::string& node : one.nodes) out.expense.add_nodes(node);
   if (one.waited_us > 0) out.summary += "; clients waited at least " + rounded_time(one.waited_us);
-  if (one.failed > 0) out.summary += "; " + counted(one.failed, "request") + " failed";
+  if (one.failed > 0) out.summary += "; " + counted_text(one.failed, "request") + " failed";
   return out;
 }
 
 Diagnosis diagnose_cluster(const Incident& one, int nodes) {
-  std::string down;
-  for (const std::string& node : one.down) down += (down.empty() ? "" : ", ") + node;
+  std::string down = joined(one.down);
   if (!down.empty())
     down = one.down.size() == 1 ? " while node " + down + " was down" : " while nodes " + down + " were down";
   if (one.down.size() > 1 && one.down_together < 2) down += " in turn";

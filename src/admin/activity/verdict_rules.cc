@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "activity/outage_rules.h"
+#include "base/strings.h"
 
 namespace rq::activity {
 namespace {
@@ -92,9 +93,9 @@ Verdict verdict_of(std::vector<pb::Workload> workloads, const pb::Period& period
   }
   out.causes.resize(std::min<std::size_t>(out.causes.size(), kExpensesKept));
   if (problems > 0)
-    out.text = counted(problems, "problem") + " cost clients about " + rounded_time(lost_us);
+    out.text = counted_text(problems, "problem") + " cost clients about " + rounded_time(lost_us);
   else if (reporters.silent > 0)
-    out.text = "No problem is recorded, but " + counted(reporters.silent, "node") + " did not respond";
+    out.text = "No problem is recorded, but " + counted_text(reporters.silent, "node") + " did not respond";
   else
     out.text = "Nothing was wrong";
   return out;

@@ -77,10 +77,6 @@ std::string on_terminal(std::string text) {
 
 std::uint64_t count_of(const Json& number) { return to_number<std::uint64_t>(number.text()).value_or(0); }
 
-std::string counted_text(std::uint64_t count, const std::string& noun) {
-  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
-}
-
 std::uint64_t changed_rows(const Json& table) {
   return count_of(table["inserted"]) + count_of(table["updated"]) + count_of(table["deleted"]);
 }

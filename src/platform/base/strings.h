@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -42,6 +43,11 @@ std::string joined(const Strings& strings, std::string_view separator = ", ") {
   std::string out;
   for (const auto& text : strings) out.append(out.empty() ? "" : separator).append(text);
   return out;
+}
+
+// "1 row", "2 rows"
+inline std::string counted_text(std::uint64_t count, const std::string& noun) {
+  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
 }
 
 // nullopt unless all of `text` is one number that fits. The syntax is that of std::from_chars, without whitespace, "+"
