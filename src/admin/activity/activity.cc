@@ -131,7 +131,7 @@ void Activity::show(const http::Call& call, const pb::LookRequest& request, Rend
                    });
 }
 
-void Activity::show_period(const http::Call& call) {
+void Activity::show_period(http::Call& call) {
   constexpr std::int64_t kLatestMs = 9'000'000'000'000;
   std::optional<std::int64_t> from;
   std::int64_t to = unix_ms(node_.clock().wall());
@@ -147,11 +147,11 @@ void Activity::show_period(const http::Call& call) {
   pb::LookRequest request;
   request.mutable_period()->set_from_ms(minute_of(*from));
   request.mutable_period()->set_to_ms(minute_of(to + kMinuteMs - 1));
-  auth::Authority* const users = node_.door().authority();
-  const auto caller =
-      users == nullptr ? std::nullopt : users->identify(call.credentials.username, call.credentials.password);
-  const bool may_read_schema = users == nullptr || (caller && caller->may(auth::kRead));
-  show(call, request, [=](const auto& answers) { return slow_json(answers, request.period(), may_read_schema); });
+  api_.identify(call, [this, request](const http::Call& same, const http::May& may) {
+    show(same, request, [period = request.period(), may_read_schema = may(auth::kRead)](const auto& answers) {
+      return slow_json(answers, period, may_read_schema);
+    });
+  });
 }
 
 void Activity::set_slow_log(const http::Call& call) {

@@ -32,7 +32,7 @@ class Activity {
   void serve(const pb::LookRequest& request, const Members::Reply& reply);
   bool refuses(const http::Call& call) const;
   void show(const http::Call& call, const pb::LookRequest& request, Render render);
-  void show_period(const http::Call& call);
+  void show_period(http::Call& call);
   void set_slow_log(const http::Call& call);
   void cancel(const http::Call& call, bool of_console);
   void interrupt(const http::Call& call);
