@@ -9,9 +9,10 @@ namespace {
 
 // A stored response must be the same on all nodes, whichever encoders they have.
 sql::Format stored_format(const EntryRun& entry, const pb::Request& request, RequestRun::Answer answer) {
-  sql::Format format{.render = request.render() & ~static_cast<std::uint32_t>(command::kTimings),
-                     .describes = stores_session(request, entry.writer.settings()),
-                     .counts_scans = !request.load()};
+  sql::Format format = sql::format_of(request, nullptr);
+  format.render &= ~static_cast<std::uint32_t>(command::kTimings);
+  format.describes = stores_session(request, entry.writer.settings());
+  format.advises = false;
   // With exact values, this bit only adds a field that Release 6 lacks.
   if ((format.render & command::kExact) != 0) format.render &= ~static_cast<std::uint32_t>(command::kBlobArray);
   // Under older rules, the error for a result above 1 GiB or for a late value that cannot be encoded is stored. So
