@@ -80,9 +80,13 @@ std::vector<std::string> tables_of(std::string_view sql) {
   return tables;
 }
 
-bool is_step_of_undo(const pb::Statement& statement) {
-  const std::vector<std::string> tables = tables_of(statement.sql());
-  return !tables.empty() && tables.front().starts_with("rq_undo_");
+bool is_table_of_undo(std::string_view name) { return name.starts_with("rq_undo_"); }
+
+bool is_undo(const pb::Request& request) {
+  return std::ranges::any_of(request.statements(), [](const pb::Statement& one) {
+    return one.sql().find("temp.rq_undo_") != std::string::npos &&
+           std::ranges::any_of(tables_of(one.sql()), is_table_of_undo);
+  });
 }
 
 Result<WriteFilter> WriteFilter::make(Options options) {
@@ -124,8 +128,7 @@ bool WriteFilter::selects(const pb::Request& request) const {
   const auto is_found = [&all](const Words& words) {
     return std::ranges::any_of(all, [&words](const pb::Statement& one) { return has_words(one, words); });
   };
-  return statements_.empty() ||
-         (std::ranges::all_of(statements_, is_found) && std::ranges::none_of(all, is_step_of_undo));
+  return statements_.empty() || (std::ranges::all_of(statements_, is_found) && !is_undo(request));
 }
 
 bool WriteFilter::points_to(const pb::Statement& statement) const {

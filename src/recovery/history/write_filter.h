@@ -40,7 +40,9 @@ struct WriteRange {
 
 // The tables that the statements name as their target, without those that triggers and foreign keys change.
 std::vector<std::string> tables_of(std::string_view sql);
-bool is_step_of_undo(const pb::Statement& statement);  // it changes a temporary table of an undo's script
+// The script of an undo (undo/script.cc) is recognized by the temporary tables that it changes.
+bool is_undo(const pb::Request& request);
+bool is_table_of_undo(std::string_view name);  // within such a script
 
 class WriteFilter {
  public:

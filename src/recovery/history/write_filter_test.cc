@@ -42,6 +42,8 @@ TEST(WriteFilter, FindsAnUndoByItsTablesButNotByItsWords) {
   const pb::Request undo = request_with({"CREATE TABLE temp.rq_undo_counts(correct)", "UPDATE product SET price = 1"});
   EXPECT_FALSE(text_finds("update product", undo));
   EXPECT_TRUE(WriteFilter::make({.table = "product"})->selects(undo));
+  EXPECT_TRUE(text_finds("delete notes", request_with({"DELETE FROM rq_undo_notes"})));
+  EXPECT_TRUE(text_finds("insert notes", request_with({"INSERT INTO notes VALUES('temp.rq_undo_counts')"})));
 }
 
 TEST(WriteFilter, TakesOnlyTheTargetForTheTable) {

@@ -31,14 +31,10 @@ void WriteList::add(const Mark& mark, const std::vector<Write>& writes, std::siz
                     .stopped = writes[which].stopped};
   std::vector<const pb::Statement*> statements;
   std::set<std::string> shapes;
-  bool is_undo = false;
+  const bool undoes = is_undo(request);
   for (const pb::Statement& statement : request.statements()) {
     const std::vector<std::string> tables = tables_of(statement.sql());
-    if (tables.empty()) continue;
-    if (is_step_of_undo(statement)) {
-      is_undo = true;
-      continue;
-    }
+    if (tables.empty() || (undoes && is_table_of_undo(tables.front()))) continue;
     statements.push_back(&statement);
     shapes.insert(sql::shape_of(statement.sql(), kShapeBytes).text);
     for (const std::string& table : tables)
@@ -46,7 +42,7 @@ void WriteList::add(const Mark& mark, const std::vector<Write>& writes, std::siz
         write.tables.push_back(table);
   }
   if (statements.empty()) statements.assign(request.statements().pointer_begin(), request.statements().pointer_end());
-  if (is_undo) {
+  if (undoes) {
     statements.clear();
     write.lines.push_back("-- an undo, which changed " + printable(joined(write.tables)));
   }
