@@ -61,25 +61,27 @@ Result<> Restorer::run_command(std::vector<std::string> arguments, const history
   RQ_CHECK(make_directory());
   output.progress({"base", 0, 0});
   arguments.push_back("-at=" + std::to_string(source.index.value));
-  return run_child(std::move(arguments), source.timeline, output, nullptr);
+  return run_child(with_extensions(std::move(arguments)), source.timeline, output, nullptr);
+}
+
+std::vector<std::string> Restorer::with_extensions(std::vector<std::string> arguments) const {
+  arguments.push_back("-extensions-path=" + options_.extensions_path);
+  arguments.emplace_back(options_.extensions_trust ? "-extensions-trust=true" : "-extensions-trust=false");
+  return arguments;
 }
 
 Result<> Restorer::run_child(std::vector<std::string> arguments, history::TimelineId timeline, Output& output,
                              const WorkerWatch& watch) const {
-  const std::string command = arguments[1] == "verify" ? "restore" : arguments[1];
   arguments.insert(arguments.end(), {"-json", "-config=" + archive_.config_file, "-database=" + archive_.database,
                                      "-timeline=" + id_text(timeline)});
-  if (command != "log")
-    arguments.insert(arguments.end(),
-                     {"-extensions-path=" + options_.extensions_path,
-                      options_.extensions_trust ? "-extensions-trust=true" : "-extensions-trust=false"});
   const auto on_line = [&output](std::string_view line) { output.read(line); };
   RQ_TRY(const int status, run_worker(arguments, stopping_, on_line, watch));
   if (stopping_) return fail(Errc::Canceled);
   if (output.error) return fail(*output.error);
   if (status == 0 || output.verified) return {};
   return fail(Errc::Corrupt, "the process that replays the archive ended with status " + std::to_string(status) +
-                                 "; see the node's log, or run `rqlited history " + command + "` on another machine");
+                                 "; see the node's log, or run `rqlited history " + arguments.at(1) +
+                                 "` on another machine");
 }
 
 Result<std::string> Restorer::report(std::vector<std::string> arguments, history::TimelineId timeline,

@@ -55,6 +55,8 @@ class Restorer {
   // may run at once. The same errors, those of `watch`, and Errc::BadRequest if the command refuses.
   Result<std::string> report(std::vector<std::string> arguments, history::TimelineId timeline, const Observer& progress,
                              const WorkerWatch& watch) const;
+  // Adds the flags for this node's extensions, which a command needs if it replays writes.
+  [[nodiscard]] std::vector<std::string> with_extensions(std::vector<std::string> arguments) const;
   Result<std::string> make_directory();  // returns its path; it is empty
   void clean();                          // removes the file of run(), and whatever else is left
 

@@ -184,7 +184,7 @@ Result<pb::HistoryResponse> UndoService::undo(Job& job) {
                                    friendly_size(free) + " are available" + kElsewhere);
   RQ_TRY(const std::string directory, restorer_.make_directory());
   const std::string path = directory + "/undo.sql";
-  std::vector<std::string> command = command_for(request);
+  std::vector<std::string> command = restorer_.with_extensions(command_for(request));
   command.push_back("-o=" + path);
   RQ_TRY(const std::string report,
          job.run(std::move(command), timeline, [this](const history::Progress& progress) { set_progress(progress); }));
