@@ -155,6 +155,8 @@ const Flag* find_short(const std::vector<Flag>& flags, char letter) {
   return found == flags.end() ? nullptr : &*found;
 }
 
+bool is_option(std::string_view word) { return word.size() > 1 && word[0] == '-'; }
+
 bool is_scheme(std::string_view text) {
   if (text.empty() || !((text[0] >= 'a' && text[0] <= 'z') || (text[0] >= 'A' && text[0] <= 'Z'))) return false;
   return text.find_first_not_of("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+-.") ==
@@ -221,14 +223,17 @@ Result<Options> parse_options(const std::vector<std::string>& arguments) {
                              arguments.end());
       break;
     }
-    if (word.size() < 2 || word[0] != '-') {
+    if (!is_option(word)) {
       options.ignored.push_back(word);
       continue;
     }
     // This would be -d with the certificate "ry-run".
     if (word == "-dry-run" || word == "-dry_run" || word == "-dryrun")
       return fail(Errc::BadRequest, "undefined option " + word + "; use --dry-run");
-    if (find_long(flags, word.substr(1, word.find('=') - 1)) != nullptr) word.insert(0, "-");  // as rqlited spells it
+    // As rqlited spells it. Without a value, `-user` remains -u with the value "ser".
+    const bool value_follows = i + 1 < arguments.size() && !is_option(arguments[i + 1]);
+    if (const Flag* const named = find_long(flags, word.substr(1, word.find('=') - 1)))
+      if (!named->takes_value || value_follows || word.find('=') != std::string::npos) word.insert(0, "-");
     const bool is_long = word.starts_with("--");
     const std::size_t equals = word.find('=');
     std::optional<std::string> value;

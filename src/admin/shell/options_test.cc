@@ -31,6 +31,9 @@ TEST(ShellOptions, TakeLongNamesWithOneDashAsRqlitedDoes) {
   EXPECT_EQ(options.database, "shop");
   EXPECT_TRUE(options.timer);
   EXPECT_EQ(options.user, "shop");
+  EXPECT_EQ(parsed({"-user", "bob"}).user, "bob");
+  EXPECT_EQ(parsed({"-user"}).user, "ser");
+  EXPECT_EQ(parsed({"-user", "-q"}).user, "ser");
 }
 
 TEST(ShellOptions, TakeTheUrlOfADriverForAProfile) {
