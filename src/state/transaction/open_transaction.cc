@@ -372,7 +372,7 @@ void OpenTransaction::queue_for_lock() {
     if (const auto self = weak.lock()) self->end({.code = code, .detail = why.detail, .cause = why.cause});
   });
   if (row_locks_) row_locks_->share(*turn);
-  if (!row_locks_ && profile_.migration_timeout_ms != 0) turn->set_exclusive(true);  // so that it rarely gives way
+  if (!row_locks_ && allowance_.is_migration) turn->set_exclusive(true);  // so that it rarely gives way
   if (!row_locks_ && !executor::has_table_locks(ground_.settings()))
     note_exclusive_lock(ExclusiveUses::Reason::SerialTransaction);
   {
@@ -660,7 +660,7 @@ executor::PrivateView::Context OpenTransaction::new_context() {
 }
 
 executor::PrivateView::Limits OpenTransaction::view_limits() {
-  const std::int64_t room = profile_.migration_timeout_ms != 0 ? ground_.disk_room() : 0;
+  const std::int64_t room = allowance_.is_migration ? ground_.disk_room() : 0;
   disk_allowance_ = std::max(disk_allowance_, room);  // its own files reduce the room
   return {.deadline = started_ + allowance_.lifetime, .changed_bytes = static_cast<std::uint64_t>(disk_allowance_)};
 }
@@ -903,20 +903,15 @@ void OpenTransaction::add_error(std::string_view text, int code) {
 
 // ---- its limits, and other threads
 
-// More time is never taken back, because a client may reset its migration_timeout before COMMIT.
 void OpenTransaction::update_allowance() {
-  const pb::Session& session = call_->request.session();
-  profile_.busy_timeout_ms = session.busy_timeout_ms();
-  if (session.migration_timeout_ms() != 0) {
-    profile_.migration_timeout_ms = session.migration_timeout_ms();
-    is_short_ = false;  // short statements do not get view_limits()
-  }
+  profile_.follow(call_->request.session());
   if (const executor::PrivateView* const view = workspace_.view(); view != nullptr && !profile_.is_import) {
     const std::int64_t rows = std::max(static_cast<std::int64_t>(machine_.writes()),
                                        counters_.total_changes - workspace_.begun_with().total_changes);
     profile_.is_import = is_import(rows, view->text_bytes(), ground_.options);
   }
   allowance_ = allowance_of(profile_, ground_.options);
+  if (allowance_.is_migration) is_short_ = false;  // short statements do not get view_limits()
   until_ = started_ + allowance_.lifetime;
   outlasts_wal_limit_ = allowance_.outlasts_wal_limit;
 }

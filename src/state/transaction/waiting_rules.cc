@@ -11,6 +11,12 @@ constexpr int kImportTimeFactor = 10;
 
 }  // namespace
 
+// More time is never taken back, because a client may reset its migration_timeout before COMMIT.
+void Profile::follow(const pb::Session& session) {
+  busy_timeout_ms = session.busy_timeout_ms();
+  if (session.migration_timeout_ms() != 0) migration_timeout_ms = session.migration_timeout_ms();
+}
+
 Allowance allowance_of(const Profile& profile, const TransactionOptions& options) {
   using std::chrono::milliseconds;
   const bool is_migration = profile.migration_timeout_ms != 0;
@@ -21,6 +27,7 @@ Allowance allowance_of(const Profile& profile, const TransactionOptions& options
                       .row_wait = milliseconds(profile.busy_timeout_ms),
                       .queues = profile.is_driver || profile.is_read_committed,
                       .yields = profile.may_yield || !profile.is_driver,
+                      .is_migration = is_migration,
                       .is_extended = is_migration || profile.is_import};
   if (is_migration) allowance.lifetime = milliseconds(profile.migration_timeout_ms);
   if (profile.is_read_committed || allowance.is_extended)

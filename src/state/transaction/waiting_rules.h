@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "command/command.pb.h"
 #include "transaction/gate.h"
 #include "transaction/transaction_options.h"
 
@@ -17,6 +18,8 @@ struct Profile {
   bool may_yield = false;  // a driver says so; it has the option replay=off otherwise
   bool is_import = false;
   std::uint32_t busy_timeout_ms = 0, migration_timeout_ms = 0;  // 0: not set
+
+  void follow(const pb::Session& session);  // the options of its next request
 };
 
 struct Allowance {
@@ -27,8 +30,9 @@ struct Allowance {
   // It waits for one of -tx-max-open instead of being refused, and for a write that a new leader has inherited. Time
   // spent waiting is not part of its lifetime.
   bool queues = false;
-  bool yields = false;       // while it is idle and has not written, it gives up the write lock instead of its life
-  bool is_extended = false;  // each of its requests cancels its earlier idle time
+  bool yields = false;        // while it is idle and has not written, it gives up the write lock instead of its life
+  bool is_migration = false;  // it locks the whole database, and may use all free disk space
+  bool is_extended = false;   // each of its requests cancels its earlier idle time
   bool outlasts_wal_limit = false;  // while it has the write lock
 };
 

@@ -29,6 +29,18 @@ TEST(WaitingRules, ADriverYieldsOnlyIfItSaysSo) {
   EXPECT_TRUE(allowed({.is_driver = true, .may_yield = true}).yields);
 }
 
+TEST(WaitingRules, AMigrationKeepsItsTimeWhenItsSessionResetsTheTimeouts) {
+  pb::Session session;
+  session.set_migration_timeout_ms(90'000);
+  session.set_busy_timeout_ms(7000);
+  Profile profile;
+  profile.follow(session);
+  profile.follow({});
+  EXPECT_TRUE(allowed(profile).is_migration);
+  EXPECT_EQ(allowed(profile).lifetime, 90s);
+  EXPECT_EQ(allowed(profile).row_wait, 0s);
+}
+
 TEST(WaitingRules, ImportsAndMigrationsHaveMoreTime) {
   EXPECT_EQ(allowed({}).lifetime, 60s);
   EXPECT_EQ(allowed({.is_import = true}).lifetime, 10min);
