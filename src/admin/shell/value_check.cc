@@ -11,6 +11,7 @@
 #include "base/letters.h"
 #include "base/strings.h"
 #include "shell/statement.h"
+#include "sql/affinity.h"
 #include "sql/dates.h"
 
 namespace rq::shell {
@@ -102,22 +103,17 @@ std::string quoted_example(std::string_view value) {
 
 }  // namespace
 
-bool TableColumn::has_text_affinity() const {
-  const std::string lower = lower_case(type);
-  return !contains_any(lower, {"int"}) && contains_any(lower, {"char", "clob", "text"});
-}
+bool TableColumn::has_text_affinity() const { return sql::affinity_of(type, true) == sql::Affinity::Text; }
 
 ValueCheck::ValueCheck(const std::vector<TableColumn>& columns, CsvDialect dialect) : dialect_(std::move(dialect)) {
   for (const TableColumn& declared : columns) {
     const std::string type = lower_case(declared.type);
-    const bool integer = contains_any(type, {"int"});
+    const sql::Affinity affinity = sql::affinity_of(type, true);  // only STRICT tables use the type ANY
     Column& column = columns_.emplace_back(Column{.declared = declared});
-    // ANY has no affinity in a STRICT table, the only place where that type is in use.
-    column.converts = integer ||
-                      !(type.empty() || type == "any" || contains_any(type, {"char", "clob", "text", "blob"}));
-    column.keeps_types = !column.converts && !declared.has_text_affinity();
-    column.real = column.converts && !integer && contains_any(type, {"real", "floa", "doub"});
-    column.holds_numbers = integer || column.real ||
+    column.keeps_types = affinity == sql::Affinity::Blob;
+    column.converts = !column.keeps_types && affinity != sql::Affinity::Text;
+    column.real = affinity == sql::Affinity::Real;
+    column.holds_numbers = affinity == sql::Affinity::Integer || column.real ||
                            (column.converts && contains_any(type, {"num", "dec", "money", "currency", "bool", "bit"}));
     column.holds_dates = column.converts && !dialect_.exact && contains_any(type, {"date", "time"});
     column.time_of_day = !contains_any(type, {"date", "timestamp"});

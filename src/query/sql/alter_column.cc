@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/letters.h"
+#include "sql/affinity.h"
 #include "sql/additions.h"
 #include "sql/captured_tables.h"
 #include "sql/statement_facts.h"
@@ -94,18 +95,6 @@ bool is_name_of(std::string_view token, std::string_view column) {
 
 // --- what SQLite makes of it
 
-enum class Affinity : std::uint8_t { Blob, Text, Numeric, Real };  // INTEGER stores what NUMERIC stores
-
-// "Determination Of Column Affinity" in SQLite's documentation.
-Affinity affinity_of(std::string_view declared, bool strict) {
-  const std::string type = lower_case(declared);
-  const auto has = [&type](std::string_view part) { return type.find(part) != std::string::npos; };
-  if (has("int")) return Affinity::Numeric;
-  if (has("char") || has("clob") || has("text")) return Affinity::Text;
-  if (has("blob") || type.empty() || (strict && type == "any")) return Affinity::Blob;
-  return has("real") || has("floa") || has("doub") ? Affinity::Real : Affinity::Numeric;
-}
-
 // A table, and one column of it.
 struct Shape {
   std::string schema_row, sql;  // in sqlite_schema
@@ -155,6 +144,7 @@ Step<Shape> shape_of(Connection& connection, const AlterColumn& alter) {
   }
   shape.type = own[0][0];
   shape.affinity = affinity_of(shape.type, shape.strict);
+  if (shape.affinity == Affinity::Integer) shape.affinity = Affinity::Numeric;  // no stored value changes between them
   shape.default_value = own[0][1];
   shape.in_primary_key = own[0][2] != "0";
   shape.is_generated = own[0][3] != "0";
@@ -328,6 +318,7 @@ class Change {
         converted = type + " IN ('integer', 'real')";
         lost = type + " = 'real' AND " + cast(cast(value, "TEXT"), "REAL") + " <> " + value;
         break;
+      case Affinity::Integer:
       case Affinity::Numeric:
         converted = numeric_text + " OR " + type + " = 'real' AND " + value + " = " + cast(value, "INTEGER");
         lost = respelled;

@@ -1,8 +1,10 @@
 #include "undo/schema.h"
 
 #include <algorithm>
+#include <array>
 
 #include "base/letters.h"
+#include "sql/affinity.h"
 #include "sql/module_declaration.h"
 #include "sql/tokens.h"
 
@@ -13,13 +15,9 @@ bool is_one_of(std::string_view name, std::initializer_list<std::string_view> na
   return std::ranges::find(names, name) != names.end();
 }
 
-// https://sqlite.org/datatype3.html#determination_of_column_affinity
-std::string affinity_of(const std::string& type, bool strict) {
-  const auto has = [lower = lower_case(type)](const char* part) { return lower.find(part) != std::string::npos; };
-  if (has("int")) return "INT";
-  if (has("char") || has("clob") || has("text")) return "TEXT";
-  if (type.empty() || has("blob") || (strict && has("any"))) return "BLOB";
-  return has("real") || has("floa") || has("doub") ? "REAL" : "NUMERIC";
+const char* type_with(sql::Affinity affinity) {
+  constexpr std::array kTypes = {"INT", "TEXT", "BLOB", "REAL", "NUMERIC"};  // in the order of sql::Affinity
+  return kTypes.at(static_cast<std::size_t>(affinity));
 }
 
 bool has_autoincrement(const Object& table) {
@@ -77,7 +75,7 @@ class TableReader {
       RQ_TRY(const std::string collation, workspace_.collation(state_, table_.name, row[0]));
       table_.columns.push_back({.name = row[0],
                                 .type = row[1],
-                                .affinity = affinity_of(row[1], !strict.empty()),
+                                .affinity = type_with(sql::affinity_of(row[1], !strict.empty())),
                                 .collation = collation,
                                 .default_value = row[2],
                                 .generated = row[3] != "0",
