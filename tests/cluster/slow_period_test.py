@@ -13,7 +13,7 @@ import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from databases_harness import Scoped, create, drop, make_leader
+from databases_harness import Scoped, create, drop, make_leader, wait_settled
 from harness import BINARY, OLD_BINARY, SHORT_TIMEOUTS, Cluster, mixed, run_tests, wait_for
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "clients/python"))
@@ -189,6 +189,25 @@ def test_a_crash_of_the_only_node_is_recorded_when_it_restarts():
         node.start().wait_ready()
         text = shell(node, ".slow 4h")
         assert "\n1. Restart: the database was unavailable for 180 min while node n1 was down" in text, text
+
+
+def test_a_named_database_takes_the_time_of_a_crash_from_main():
+    with Cluster(1) as cluster:
+        node = cluster.start().leader()
+        create(node, "shop")
+        [own] = wait_for(lambda: list(Path(node.dir).glob("databases/*/activity/alive")), "the database's mark")
+        opened_ms = int(wait_for(own.read_text, "its time"))
+        mark = Path(node.dir, "activity/alive")
+        wait_for(lambda: mark.exists() and int(mark.read_text() or 0) > opened_ms + 2000, "later marks of main")
+        node.kill()
+        assert int(own.read_text()) == opened_ms
+        own.write_text(str(opened_ms - 3 * 3_600_000))
+        mark.write_text(str(int(mark.read_text()) - 2 * 3_600_000))
+        node.start().wait_ready()
+        create(node, "new")
+        wait_settled(cluster)
+        assert "unavailable for 120 min" in node.request("GET", "/d/shop/activity/slow?from=0")[1]
+        assert "unavailable" not in node.request("GET", "/d/new/activity/slow?from=0")[1]
 
 
 def test_the_advised_index_ends_the_scan_and_needs_the_query_permission():

@@ -35,7 +35,10 @@ Recorder::Open& Recorder::open(store::Store& store) {
   if (open_) return *open_;
   begun_ms_ = unix_ms(node_.clock().wall());
   Open& opened = open_.emplace(store, node_.clock());
-  if (opened.files.add_downtime(node_.identity().node_id, begun_ms_)) opened.watch.restarted(begun_ms_);
+  if (const std::optional<std::int64_t> alive_ms = opened.files.last_mark()) {  // a new copy has none
+    opened.files.add_downtime(node_.identity().node_id, std::max(*alive_ms, node_alive_ms_), begun_ms_);
+    opened.watch.restarted(begun_ms_);
+  }
   return opened;
 }
 
@@ -50,8 +53,8 @@ void Recorder::watch_leader(store::Store& store) {
   state.watch.sample({now_ms, store.knows_leader(), store.term().value, total("leader_wait_us"),
                       total("leader_wait_failures"), silent_ms},
                      state.outages);
-  if (state.watch.is_watching() && std::exchange(state.marked_ms, now_ms) / 1000 != now_ms / 1000)
-    state.files.mark_alive(now_ms);
+  const bool is_due = is_main_ ? state.marked_ms / 1000 != now_ms / 1000 : state.marked_ms == 0;
+  if (is_due && state.watch.is_watching()) state.files.mark_alive(state.marked_ms = now_ms);
 }
 
 Pause Recorder::pass() {

@@ -22,7 +22,9 @@ namespace rq::activity {
 class Recorder {
  public:
   // `is_main`: findings need only the cluster's status permission, which shows the SQL of no other database.
-  Recorder(database::Node& node, Members& members, bool is_main) : node_(node), members_(members), is_main_(is_main) {}
+  // `node_alive_ms`: the last mark that the previous process left in `main`, or 0. Only `main` renews its mark.
+  Recorder(database::Node& node, Members& members, bool is_main, std::int64_t node_alive_ms)
+      : node_(node), members_(members), is_main_(is_main), node_alive_ms_(node_alive_ms) {}
   void start(std::function<void()> in_use);  // which is called at least once a second while the database is in use
   void stop();                               // saves the last entries; may be called twice
 
@@ -48,6 +50,7 @@ class Recorder {
   database::Node& node_;
   Members& members_;
   const bool is_main_;
+  const std::int64_t node_alive_ms_;
   std::function<void()> in_use_;
 
   std::mutex mutex_;  // guards the next five

@@ -49,8 +49,7 @@ struct VerdictTest : ::testing::Test {
     }
   }
   void be_down(const char* node, std::int64_t from, std::int64_t to) {
-    files.mark_alive(kStartMs + (from * 1000));
-    ASSERT_TRUE(files.add_downtime(node, kStartMs + (to * 1000)));
+    files.add_downtime(node, kStartMs + (from * 1000), kStartMs + (to * 1000));
   }
   [[nodiscard]] Verdict verdict(Reporters reporters = {3, 0}, std::int64_t from = 0, std::int64_t to = 3600) const {
     pb::Period period;

@@ -41,10 +41,12 @@ void WorkloadFiles::mark_alive(std::int64_t now_ms) {
   if (file) (void)(*file)->write_at(0, std::to_string(now_ms));
 }
 
-bool WorkloadFiles::add_downtime(const std::string& node, std::int64_t now_ms) {
-  const auto alive_ms = to_number<std::int64_t>(io::read_file(disk_, dir_ + "/alive", 20).value_or(""));
-  if (!alive_ms) return false;
-  for (std::int64_t from_ms = std::max(*alive_ms, now_ms - (kHours * kHourMs)); from_ms < now_ms;) {
+std::optional<std::int64_t> WorkloadFiles::last_mark() const {
+  return to_number<std::int64_t>(io::read_file(disk_, dir_ + "/alive", 20).value_or(""));
+}
+
+void WorkloadFiles::add_downtime(const std::string& node, std::int64_t alive_ms, std::int64_t now_ms) {
+  for (std::int64_t from_ms = std::max(alive_ms, now_ms - (kHours * kHourMs)); from_ms < now_ms;) {
     pb::Workload part;  // one for each file
     part.set_node(node);
     part.set_minute_ms(minute_of(from_ms));
@@ -55,7 +57,6 @@ bool WorkloadFiles::add_downtime(const std::string& node, std::int64_t now_ms) {
     outage.set_to_ms(from_ms);
     add(part);
   }
-  return true;
 }
 
 void WorkloadFiles::add(const pb::Workload& workload) {

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <optional>
 #include <string>
 
 #include "activity/console.pb.h"
@@ -29,8 +30,8 @@ class WorkloadFiles {
   void read(const pb::Period& period, pb::LookResponse& out) const;  // sets `recorded` and `record_warning`
 
   void mark_alive(std::int64_t now_ms);  // the last time at which the node is known to have run
-  // Records the time since the mark of the previous process as an outage. False: there is no mark.
-  bool add_downtime(const std::string& node, std::int64_t now_ms);
+  [[nodiscard]] std::optional<std::int64_t> last_mark() const;
+  void add_downtime(const std::string& node, std::int64_t alive_ms, std::int64_t now_ms);  // as an outage
 
  private:
   using Hours = std::deque<std::int64_t>;

@@ -67,17 +67,19 @@ class Console final : public Part {
     auto console = std::make_unique<Console>();
     console->off_ = off_;
     console->read_only_ = read_only_;
+    console->node_alive_ms_ = node_alive_ms_;
     console->shared_ = shared_;
     return console;
   }
 
   void start(const Surroundings& around) override {
     SystemRng rng;
+    const bool is_main = around.database.is_main();
+    if (is_main) node_alive_ms_ = activity::WorkloadFiles(*disk_, around.options.data_dir).last_mark().value_or(0);
     members_.emplace(around.node);
-    recorder_.emplace(around.node, *members_, around.database.is_main());
+    recorder_.emplace(around.node, *members_, is_main, node_alive_ms_);
     activity_.emplace(around.node, around.api, *members_, *recorder_, rng);
     if (off_) return recorder_->start([] {});
-    const bool is_main = around.database.is_main();
     if (is_main) {
       shared_ = std::make_shared<Shared>();
       shared_->cluster = &around.node.view();
@@ -130,6 +132,7 @@ class Console final : public Part {
  private:
   bool off_ = false, read_only_ = false;
   io::Disk* disk_ = nullptr;
+  std::int64_t node_alive_ms_ = 0;  // as in activity::Recorder
   std::shared_ptr<Shared> shared_;  // null while the console is disabled
   // Until the end: nodes that ask late still find them.
   std::optional<activity::Members> members_;
