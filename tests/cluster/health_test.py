@@ -65,7 +65,7 @@ def test_every_report_shows_a_blocked_database_and_its_remedy_works():
         wait_healthy(cluster.nodes)
 
 
-def test_the_remedies_name_only_commands_flags_and_routes_that_exist_and_every_code_is_explained():
+def test_the_remedies_name_only_commands_flags_and_routes_that_exist_and_every_code_is_used():
     source = "".join(path.read_text() for path in (TOP / "src/node/health").glob("*findings.cc"))
     source = re.sub(r'"\s*\+ name_ \+\s*"', "shop", re.sub(r'"\s*\+ prefix_ \+\s*"', "", source))
     texts = " ".join(re.findall(r'"((?:[^"\\\n]|\\.)*)"', source))
@@ -81,10 +81,8 @@ def test_the_remedies_name_only_commands_flags_and_routes_that_exist_and_every_c
     for command, text in [("", subcommand.sub("", texts)), *subcommand.findall(texts)]:
         flags = subprocess.run([BINARY, *command.split(), "-h"], capture_output=True, text=True, check=True).stderr
         assert [one for one in re.findall(r" (-[a-z][-a-z]+[a-z])\b", text) if one not in flags] == [], command
-    codes = set(re.findall(r'(?:Level::(?:Bad|Warning),\s+|\.code = )"(\w+)"', source)) - {"databases"}
-    codes.update(*re.findall(r'\.code = \w+ \? "(\w+)" : "(\w+)"', source))
-    manual = (TOP / "docs/reference/findings.md").read_text().partition("## Codes")[2]
-    assert codes == set(re.findall(r"(?m)^\| `(\w+)`", manual))
+    codes = re.findall(r'\{"(\w+)", \w+,', (TOP / "src/node/health/codes.h").read_text())
+    assert codes and [code for code in codes if f'"{code}"' not in source] == []
 
 
 def test_a_node_may_stop_only_if_every_database_keeps_a_quorum():

@@ -307,6 +307,7 @@ if not os.environ.get("RQ_BASIC"):  # they need PyYAML and a cluster
     import reference_tables
 
     TABLES["routes"] = ("docs/reference/http.md", reference_tables.route_table)
+    TABLES["findings"] = ("docs/reference/findings.md", reference_tables.finding_tables)
     TABLES["metrics"] = ("docs/reference/metrics.md", reference_tables.metric_tables)
 
 

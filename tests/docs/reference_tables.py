@@ -1,4 +1,4 @@
-"""Generates the manual's table of routes from docs/openapi.yaml, and its tables of metrics from /metrics."""
+"""Generates the tables of routes from docs/openapi.yaml, of findings from health, and of metrics from /metrics."""
 
 import json
 import posixpath
@@ -48,6 +48,16 @@ def route_table() -> str:
                 link = target if target.startswith("#") else posixpath.relpath(target, "reference")
                 purpose = f"[{purpose}]({link})"
             rows.append(f"| {request} | {' or '.join(alternatives) or 'None'} | {purpose} |")
+    return "\n".join(rows) + "\n"
+
+
+def finding_tables() -> str:
+    source = (DOCS.parent / "src/node/health/codes.h").read_text(encoding="utf-8")
+    codes = re.findall(r'\{"(\w+)", (\w+),\s+"(.*?)"\},', re.sub(r'"\s+"', "", source), re.S)
+    rows = []
+    for severity, title in {"Critical": "Critical", "Either": "Warning or critical", "Warning": "Warning"}.items():
+        rows += ["### " + title, "| Code | Cause |", "|---|---|"]
+        rows += [*(f"| `{code}` | {cause} |" for code, level, cause in codes if level == severity), ""]
     return "\n".join(rows) + "\n"
 
 

@@ -4,19 +4,20 @@
 
 #include "base/database_name.h"
 #include "base/strings.h"
+#include "health/codes.h"
 
 namespace rq::health {
 namespace {
 
 using pb::health::EarlierData;
 
-Finding about_backups(Finding::Level level, const char* code, std::string text, std::string advice) {
-  return {.level = level, .area = "backups", .text = std::move(text), .advice = std::move(advice), .code = code};
+Finding about_backups(Code code, std::string text, std::string advice, std::string node = {}) {
+  return finding_of(code, "backups", std::move(text), std::move(advice), std::move(node));
 }
 
 Finding waiting(const EarlierData& earlier, const std::string& node) {
   const auto finding = [](std::string text, std::string advice) {
-    return about_backups(Finding::Level::Bad, "awaits_rebuild", std::move(text), std::move(advice));
+    return about_backups("awaits_rebuild", std::move(text), std::move(advice));
   };
   if (earlier.rebuilding())
     return finding("the cluster serves no data until its rebuild has finished",
@@ -35,8 +36,7 @@ Finding waiting(const EarlierData& earlier, const std::string& node) {
 Finding abandoned(const EarlierData& earlier) {
   const std::string& id = earlier.timeline();
   return about_backups(
-      Finding::Level::Bad, "not_restored",
-      "this cluster started empty, although an earlier cluster has left " + earlier.description(),
+      "not_restored", "this cluster started empty, although an earlier cluster has left " + earlier.description(),
       "to restore it, save any new writes, and restart all nodes with empty data directories and " +
           (id.empty() ? "-auto-restore for that file; if it is obsolete, move the earlier cluster's backups away"
                       : "`-history-restore latest -history-timeline " + id +
@@ -79,23 +79,21 @@ void check_storage(Findings& out, const Cluster& cluster, const StorageJob& kind
   for (const Member& member : cluster.members) {
     const StorageCheck& check = check_of(member);
     if (check.state() == StorageCheck::MISSING)
-      out.emplace_back(
-             about_backups(Finding::Level::Bad, "storage_missing",
-                           "node " + member.id + " lacks the shared storage of " + what + ": " + check.detail(),
-                           "mount the same volume on that node, which notices that by itself; " + opt_out))
-          .node = member.id;
+      out.push_back(about_backups(
+          "storage_missing", "node " + member.id + " lacks the shared storage of " + what + ": " + check.detail(),
+          "mount the same volume on that node, which notices that by itself; " + opt_out, member.id));
     if (check.state() == StorageCheck::FAILING && permits_probes)
-      out.emplace_back(about_backups(Finding::Level::Warning, "storage_failing",
-                                     "node " + member.id + " cannot use the storage of " + what + ": " + check.detail(),
-                                     "give it the same mount, UID, credentials and key for " + flag +
-                                         " as the other nodes, because it can become the leader"))
-          .node = member.id;
+      out.push_back(about_backups("storage_failing",
+                                  "node " + member.id + " cannot use the storage of " + what + ": " + check.detail(),
+                                  "give it the same mount, UID, credentials and key for " + flag +
+                                      " as the other nodes, because it can become the leader",
+                                  member.id));
     if (check.state() != StorageCheck::NOT_SHARED) continue;
     apart.insert(member.id);
     production |= member.status->production();
   }
   if (!apart.empty())
-    out.push_back(about_backups(production ? Finding::Level::Bad : Finding::Level::Warning, "storage_not_shared",
+    out.push_back(about_backups(Code("storage_not_shared").critical_if(production),
                                 "these nodes do not share the storage of " + what +
                                     " with the others, so each has only what it wrote as the leader: " + joined(apart),
                                 "give all nodes the same location, and mount the same volume there; " + opt_out));
@@ -116,7 +114,7 @@ void check_backups(Findings& out, const Cluster& cluster, const Group& main) {
       without.insert(member.id);
   }
   if (production && !without.empty())
-    out.push_back(about_backups(Finding::Level::Warning, "no_backups",
+    out.push_back(about_backups("no_backups",
                                 "these voters of a production cluster make no backups: " + joined(without),
                                 "add an archive with `rqlited init -o DIR -backup LOCATION`, "
                                 "or see docs/operate/backup.md"));

@@ -8,6 +8,7 @@
 #include "base/go_text.h"
 #include "base/strings.h"
 #include "health/backup_findings.h"
+#include "health/codes.h"
 #include "health/distance.h"
 
 namespace rq::health {
@@ -41,7 +42,7 @@ class DatabaseCheck {
     check_quota();
     check_row_locks();
     if (group_.leading != nullptr && !group_.leading->divergence().empty())
-      add(Level::Bad, "diverged", "writes fail: " + group_.leading->divergence(),
+      add("diverged", "writes fail: " + group_.leading->divergence(),
           R"(see "Resolve replica divergence" in docs/operate/recovery.md)");
     if (group_.leading != nullptr) check_jobs(*group_.leading);
     if (!is_main_) return;
@@ -50,16 +51,13 @@ class DatabaseCheck {
   }
 
  private:
-  Finding& add(Level level, const char* code, std::string text, std::string advice = {}) {
-    return out_.emplace_back(Finding{.level = level,
-                                     .area = is_main_ ? "cluster" : "database " + name_,
-                                     .text = std::move(text),
-                                     .advice = std::move(advice),
-                                     .code = code,
-                                     .database = name_});
+  Finding& add(Code code, std::string text, std::string advice = {}) {
+    out_.push_back(finding_of(code, is_main_ ? "cluster" : "database " + name_, std::move(text), std::move(advice)));
+    out_.back().database = name_;
+    return out_.back();
   }
-  void add_history(Level level, const char* code, std::string text, std::string advice = {}) {
-    Finding& added = add(level, code, std::move(text), std::move(advice));
+  void add_history(Code code, std::string text, std::string advice = {}) {
+    Finding& added = add(code, std::move(text), std::move(advice));
     if (is_main_) added.area = "history";
   }
 
@@ -68,11 +66,11 @@ class DatabaseCheck {
     if (there == nullptr) return;
     const std::string whose = &member == &cluster_.self() ? "this node's copy" : "the copy on node " + member.id;
     if (there->copy().quarantined())
-      add(Level::Bad, "quarantined", whose + " is quarantined, because it is corrupt or has diverged",
+      add("quarantined", whose + " is quarantined, because it is corrupt or has diverged",
           "it resynchronizes automatically; `GET " + prefix_ + "/db/proof` shows whether that needs an operator")
           .node = member.id;
     else if (!there->error().empty())
-      add(Level::Bad, "copy_failed", whose + " has failed: " + there->error(),
+      add("copy_failed", whose + " has failed: " + there->error(),
           there->copy().out_of_space()
               ? "enlarge that node's disk or remove other files from it, and it continues; or, if its "
                 "`GET /readyz?stop` allows that, restart it with an empty data directory"
@@ -80,12 +78,11 @@ class DatabaseCheck {
                 "run doctor there to check its files")
           .node = member.id;
     if (there->copy().queue_waits())
-      add(Level::Bad, "queue_waits", "the queued writes on node " + member.id + " do not fit on the disks",
+      add("queue_waits", "the queued writes on node " + member.id + " do not fit on the disks",
           "enlarge the disks or delete rows; the node retries automatically, and loses these writes if it is stopped")
           .node = member.id;
     if (const std::string& error = there->copy().restore().error(); !error.empty())
-      add(Level::Bad, "restore_failing",
-          "it serves no requests, because its restore fails on node " + member.id + ": " + error,
+      add("restore_failing", "it serves no requests, because its restore fails on node " + member.id + ": " + error,
           "make the backup or the archive readable; the node retries automatically")
           .node = member.id;
   }
@@ -93,7 +90,7 @@ class DatabaseCheck {
   void check_blocking_write() {
     const Copy* const copy = group_.leading != nullptr ? group_.leading : &database_.copy();
     if (copy->apply_running_seconds() < kBlockedSeconds || !copy->error().empty()) return;
-    add(Level::Bad, "blocked",
+    add("blocked",
         "a write has blocked all others for " + seconds_text(copy->apply_running_seconds()) + ", index " +
             std::to_string(copy->applied_index() + 1) +
             (copy->running_statement().empty() ? "" : ": " + copy->running_statement()),
@@ -102,7 +99,7 @@ class DatabaseCheck {
 
   void check_lock_holder() {
     if (group_.leading == nullptr || group_.leading->lock_holder().empty()) return;
-    add(Level::Warning, "lock_holder", group_.leading->lock_holder(),
+    add("lock_holder", group_.leading->lock_holder(),
         "run `.slow` in `rqlite -D " + name_ + "` for its statements, and move slow work out of that transaction");
   }
 
@@ -110,7 +107,7 @@ class DatabaseCheck {
     const std::optional<CloserVoter> closer = closer_voter(cluster_, group_, group_.leader, Load::Included);
     if (!closer) return;
     const auto in_ms = [](std::int64_t microseconds) { return std::to_string((microseconds + 999) / 1000) + " ms"; };
-    add(Level::Warning, "leader_distant",
+    add("leader_distant",
         "the leader " + group_.leader + " needs " + in_ms(closer->given_us) +
             " for a round trip to a quorum, and node " + closer->id + " only " + in_ms(closer->its_us),
         "check whether its network is saturated; otherwise run `.stepdown " + closer->id + "` in `rqlite -D " + name_ +
@@ -121,13 +118,13 @@ class DatabaseCheck {
   bool check_state() {
     const std::string& state = database_.state();
     if (state == "lost")
-      add(Level::Bad, "lost", "it is lost: no remaining node has a copy",
+      add("lost", "it is lost: no remaining node has a copy",
           "drop it with `DELETE /databases/" + name_ + "`, create it again, and load a backup");
     else if (state == "recovering")
-      add(Level::Bad, "recovering", "it is recovering from quorum loss and serves no requests",
+      add("recovering", "it is recovering from quorum loss and serves no requests",
           "wait a few seconds; if the state persists, start or remove the nodes that are down, and read the logs");
     else if (state != "ready")
-      add(Level::Warning, "changing", "its state is " + state,
+      add("changing", "its state is " + state,
           "wait a few seconds; if the state persists, start the nodes that are down, and read the log of main's "
           "leader");
     return state == "ready";
@@ -136,7 +133,7 @@ class DatabaseCheck {
   void check_quorum() {
     const std::size_t voters = group_.voters.size(), live = group_.live.size();
     if (voters == 0) {
-      add(Level::Bad, "no_cluster", "the node is not a member of a cluster yet",
+      add("no_cluster", "the node is not a member of a cluster yet",
           "start the other nodes; if they are running, read their logs and run doctor on each of them");
       return;
     }
@@ -147,19 +144,19 @@ class DatabaseCheck {
     const std::string recover = is_main_ ? R"(see "Recover from quorum loss" in docs/operate/recovery.md)"
                                          : "run `POST /databases/" + name_ + "/recover`, which can lose recent writes";
     if (live < group_.quorum())
-      add(Level::Bad, "no_quorum", "no quorum: " + seen,
+      add("no_quorum", "no quorum: " + seen,
           "start or repair " + joined(missing) + "; after a permanent loss, " + recover);
     else if (group_.leader.empty())
-      add(Level::Warning, "no_leader", seen + ", but no leader",
+      add("no_leader", seen + ", but no leader",
           "an election may be in progress: retry in a few seconds, then check the logs of " + joined(group_.voters));
     else if (live < voters && live == group_.quorum())
-      add(Level::Warning, "no_redundancy", seen + ", leader " + group_.leader + ": one more failure causes quorum loss",
+      add("no_redundancy", seen + ", leader " + group_.leader + ": one more failure causes quorum loss",
           "start, repair or replace " + joined(missing));
     else if (is_main_)
-      add(Level::Ok, "quorum", seen + ", leader " + group_.leader);
+      add(Code::passed("quorum"), seen + ", leader " + group_.leader);
     // The voters of the other databases follow from these, or were chosen.
     if (is_main_ && (voters == 2 || voters == 4))
-      add(Level::Warning, "even_voters",
+      add("even_voters",
           std::to_string(voters) + " voters tolerate no more failures than " + std::to_string(voters - 1),
           "use an odd number of voters");
   }
@@ -171,11 +168,11 @@ class DatabaseCheck {
     if (group_.voters.empty() || std::ssize(group_.voters) >= intended) return;
     const std::string count = std::to_string(group_.voters.size()) + " of the " + std::to_string(intended);
     if (is_main_)
-      add(Level::Warning, "few_voters", "the cluster has only " + count + " voters of its bootstrap-expect",
+      add("few_voters", "the cluster has only " + count + " voters of its bootstrap-expect",
           "install the missing nodes with empty data directories; if the smaller cluster is intended, lower "
           "bootstrap-expect on all nodes and restart them");
     else
-      add(Level::Warning, "few_voters", "it has only " + count + " voters of its replicas option",
+      add("few_voters", "it has only " + count + " voters of its replicas option",
           "add nodes, or lower replicas with `PATCH /databases/" + name_ + "`");
   }
 
@@ -190,10 +187,9 @@ class DatabaseCheck {
     });
     const std::string move = "from " + joined(group_.voters) + " to " + joined(wanted);
     if (down.empty())
-      add(Level::Ok, "moving", "it is moving " + move);
+      add(Code::passed("moving"), "it is moving " + move);
     else
-      add(Level::Warning, "move_stuck",
-          "its move " + move + " may be stuck, because these nodes are down: " + joined(down),
+      add("move_stuck", "its move " + move + " may be stuck, because these nodes are down: " + joined(down),
           "start them, remove a permanently lost one with `.remove ID`, or choose other nodes with `PATCH /databases/" +
               name_ + "`");
   }
@@ -203,7 +199,7 @@ class DatabaseCheck {
     const std::int64_t bytes = copy != nullptr ? copy->bytes() - copy->record_bytes() : database_.bytes();
     const std::int64_t quota = database_.max_bytes();
     if (is_near(bytes, quota))
-      add(bytes >= quota ? Level::Bad : Level::Warning, "quota",
+      add(Code("quota").critical_if(bytes >= quota),
           "it uses " + friendly_size(static_cast<std::uint64_t>(bytes)) + " of its quota of " +
               friendly_size(static_cast<std::uint64_t>(quota)) + "; writes that would exceed the quota fail",
           "raise max_bytes with `PATCH /databases/" + name_ + "`, or delete rows and run VACUUM");
@@ -211,7 +207,7 @@ class DatabaseCheck {
 
   void check_row_locks() {
     if (group_.leading == nullptr || group_.leading->row_lock_obstacle().empty()) return;
-    add(Level::Warning, "row_locks_unused",
+    add("row_locks_unused",
         "row_locks is on, but write transactions run one at a time because of " + group_.leading->row_lock_obstacle(),
         R"(see "What stays serial" in docs/reference/locking.md; to keep the schema, run `PRAGMA row_locks=OFF`)");
   }
@@ -222,12 +218,12 @@ class DatabaseCheck {
     };
     const std::string fails = " fails on the leader " + group_.leader + ": ";
     if (!copy.backup().error().empty())
-      add(Level::Bad, "backup_failing", "the automatic backup" + fails + copy.backup().error(), retry("-auto-backup"));
+      add("backup_failing", "the automatic backup" + fails + copy.backup().error(), retry("-auto-backup"));
     if (!copy.cdc().error().empty())
-      add(Level::Bad, "cdc_failing", "CDC delivery" + fails + copy.cdc().error(), retry("-cdc-config"));
+      add("cdc_failing", "CDC delivery" + fails + copy.cdc().error(), retry("-cdc-config"));
     for (const auto& [job, flag] : {std::pair(&copy.backup(), "-auto-backup"), std::pair(&copy.history(), "-history")})
       if (job->error().empty() && !job->catalog_error().empty())
-        add(Level::Bad, "catalog_unsaved",
+        add("catalog_unsaved",
             "the leader " + group_.leader + " cannot save the list of databases: " + job->catalog_error(),
             std::string("check that the destination of ") + flag + " allows writes under databases/")
             .area = "databases";
@@ -242,26 +238,26 @@ class DatabaseCheck {
                                 ? "all writes older than a second are restorable"
                                 : "the oldest write that is not restorable is " + seconds_text(seconds) + " old";
     if (!fails.empty())
-      add_history(Level::Bad, "history_failing", "archiving" + fails + "; " + lag,
+      add_history("history_failing", "archiving" + fails + "; " + lag,
                   "check the destination and the credentials in the -history file; the leader retries automatically");
     else if (seconds > archive.interval_seconds() + kToleratedLagSeconds)
-      add_history(Level::Warning, "history_lags", lag,
+      add_history("history_lags", lag,
                   "`GET " + prefix_ +
                       "/db/history` shows whether a base backup is being uploaded; otherwise check the "
                       "leader's connection to the archive");
     else if (is_main_)
-      add_history(Level::Ok, "history_lags", lag);
+      add_history(Code::passed("history_lags"), lag);
     if (!archive.damage().empty())
-      add_history(Level::Warning, "history_damaged", "some past states are not restorable: " + archive.damage(),
+      add_history("history_damaged", "some past states are not restorable: " + archive.damage(),
                   "make sure that no lifecycle rule or person deletes files of the archive; `rqlited history list` "
                   "shows the remaining ranges");
     if (!archive.gap().empty())
-      add_history(Level::Warning, "history_gap", "the states " + archive.gap() + " are not restorable",
+      add_history("history_gap", "the states " + archive.gap() + " are not restorable",
                   "later states are, and include those writes; to prevent another gap, check the speed of the storage "
                   "and why the leader changed, and raise -history-backlog");
     // Otherwise the timeline with the data is not this cluster's.
     if (!archive.contested_timeline().empty() && !has_abandoned_timeline(cluster_))
-      add_history(Level::Warning, "history_contested",
+      add_history("history_contested",
                   "a restore must name this cluster's timeline, " + archive.contested_timeline() +
                       ", because the archive has one that is unreadable or from another cluster",
                   "record that ID for -history-timeline; `rqlited history list` shows the others");
@@ -274,12 +270,12 @@ class DatabaseCheck {
                                        rfc3339_text(WallTime(std::chrono::seconds(job.last_success_unix()))) + ", in " +
                                        go_duration_text(std::chrono::milliseconds(job.last_duration_ms()));
     if (!job.error().empty())
-      add_history(Level::Bad, "test_restore", "the last test restore failed: " + job.error() + "; " + last,
+      add_history(Code("test_restore").critical_if(true), "the last test restore failed: " + job.error() + "; " + last,
                   "the leader retries, after a new base if a file was the cause; `rqlited history verify` checks all");
     else if (job.last_success_unix() == 0)
-      add_history(Level::Warning, "test_restore", last, "wait until the first one has ended");
+      add_history("test_restore", last, "wait until the first one has ended");
     else
-      add_history(Level::Ok, "test_restore", last);
+      add_history(Code::passed("test_restore"), last);
   }
 
   // All databases of a node have its settings.
@@ -293,15 +289,14 @@ class DatabaseCheck {
       archives |= copy != nullptr && copy->has_history();
       if (copy == nullptr || archiving_of(*copy) == own) continue;
       differ = true;
-      add_history(Level::Warning, "history_differs",
-                  "node " + member.id + " " + archiving_of(*copy) + ", but this node " + own,
+      add_history("history_differs", "node " + member.id + " " + archiving_of(*copy) + ", but this node " + own,
                   "start all nodes with the same -history file: the settings of whichever node is the leader apply");
       out_.back().node = member.id;
     }
     if (archives && !differ)
-      add_history(Level::Ok, "history_differs", (all_known ? "every node " : "this node ") + own);
+      add_history(Code::passed("history_differs"), (all_known ? "every node " : "this node ") + own);
     if (archives && group_.leading != nullptr && !group_.leading->has_history())
-      add_history(Level::Bad, "history_failing",
+      add_history("history_failing",
                   "nothing is being archived, because the leader " + group_.leader + " runs without -history",
                   "restart it with -history, or transfer leadership with `.stepdown` in the shell");
   }
@@ -328,12 +323,10 @@ void check_databases(Findings& out, const Cluster& cluster) {
   }
   const std::int64_t count = own.databases_size() - 1;
   if (is_near(count, own.count_max()))
-    out.push_back({.level = Level::Warning,
-                   .area = "databases",
-                   .text = "the cluster has " + std::to_string(count) + " of at most " +
-                           std::to_string(own.count_max()) + " databases",
-                   .advice = "drop unused databases, or create new ones in another cluster",
-                   .code = "databases_limit"});
+    out.push_back(finding_of(
+        "databases_limit", "databases",
+        "the cluster has " + std::to_string(count) + " of at most " + std::to_string(own.count_max()) + " databases",
+        "drop unused databases, or create new ones in another cluster"));
   if (healthy > 0)
     out.push_back({.area = "databases",
                    .text = std::to_string(healthy) + " of " + std::to_string(count) +

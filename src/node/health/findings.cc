@@ -10,6 +10,7 @@
 #include "base/go_text.h"
 #include "base/json_tree.h"
 #include "base/strings.h"
+#include "health/codes.h"
 #include "health/database_findings.h"
 
 namespace rq::health {
@@ -36,45 +37,40 @@ class NodeCheck {
       if (!certificate.error().empty() || paths.insert(certificate.path()).second) check_certificate(certificate, now);
     const pb::health::Access& access = node_.access();
     if (!access.error().empty())
-      add(Level::Bad, "users_file", "access", name_ + " cannot load its users file: " + access.error(),
+      add("users_file", "access", name_ + " cannot load its users file: " + access.error(),
           "correct the file: a running node keeps the users that it has, but cannot be restarted");
     if (!access.open_at().empty())
-      add(Level::Warning, "open_access", "access",
+      add("open_access", "access",
           name_ + " lets anyone who can reach " + access.open_at() + " change all data without authentication",
           "define users with -auth, or require client certificates; see docs/operate/security.md");
   }
 
   void running() {
     if (!node_.unready().empty())
-      add(Level::Warning, "not_ready", "cluster", name_ + " is not ready: " + node_.unready(),
+      add("not_ready", "cluster", name_ + " is not ready: " + node_.unready(),
           "wait if it has just started; otherwise see the other findings and its log");
     check_disk(node_.disk());
     check_descriptors();
     if (node_.short_of_memory())
-      add(Level::Warning, "memory", "memory", name_ + " refuses requests for lack of memory",
+      add("memory", "memory", name_ + " refuses requests for lack of memory",
           "send fewer large requests at a time, or give it more memory and raise -memory-limit");
     for (const std::string& id : node_.unlisted()) out_.push_back(unlisted_directory(node_.id(), "databases/" + id));
     if (is_near(node_.open(), node_.open_max()))
-      add(Level::Warning, "databases_limit", "databases",
+      add("databases_limit", "databases",
           name_ + " has " + std::to_string(node_.open()) + " of at most " + std::to_string(node_.open_max()) +
               " databases",
           "raise -databases-open-max, drop unused databases, or add nodes and set replicas with PATCH /databases/NAME");
   }
 
  private:
-  void add(Level level, const char* code, const char* area, std::string text, std::string advice = {}) {
-    out_.push_back({.level = level,
-                    .area = area,
-                    .text = std::move(text),
-                    .advice = std::move(advice),
-                    .code = code,
-                    .node = node_.id()});
+  void add(Code code, const char* area, std::string text, std::string advice = {}) {
+    out_.push_back(finding_of(code, area, std::move(text), std::move(advice), node_.id()));
   }
 
   void check_certificate(const pb::health::Certificate& certificate, WallTime now) {
     const std::string where = is_self_ ? "" : name_ + ": ";
     if (!certificate.error().empty())
-      return add(Level::Bad, "certificate", "certificates", where + certificate.error(),
+      return add(Code("certificate").critical_if(true), "certificates", where + certificate.error(),
                  "set -" + certificate.port() + "-cert and -" + certificate.port() + "-ca-cert to files in PEM format");
     const std::int64_t seconds = certificate.not_after_unix() - unix_ms(now) / 1000, days = seconds / 86400;
     const std::string who = where + certificate.path() + " (CN " + certificate.subject() + ")";
@@ -82,12 +78,12 @@ class NodeCheck {
         "renew the certificate, for example with `rqlited init -renew`; a running node reloads the files without a "
         "restart";
     if (seconds < 0)
-      add(Level::Bad, "certificate", "certificates",
+      add(Code("certificate").critical_if(true), "certificates",
           who + " expired at " + rfc3339_text(WallTime(std::chrono::seconds(certificate.not_after_unix()))), kRenew);
     else if (days < kRenewalDays)
-      add(Level::Warning, "certificate", "certificates", who + " expires in " + std::to_string(days) + " days", kRenew);
+      add("certificate", "certificates", who + " expires in " + std::to_string(days) + " days", kRenew);
     else
-      add(Level::Ok, "certificate", "certificates", who + " is valid for " + std::to_string(days) + " days");
+      add(Code::passed("certificate"), "certificates", who + " is valid for " + std::to_string(days) + " days");
   }
 
   void check_disk(const pb::health::Disk& disk) {
@@ -96,11 +92,11 @@ class NodeCheck {
         "enlarge the disk, remove other files, or drop a database; a database reuses the space of rows that you delete "
         "from it, and VACUUM returns that to the disk if twice the size of the remaining rows is free";
     if (disk.capacity() != 0 && disk.room() < disk.reserve() / 2)
-      add(Level::Bad, "disk_full", "disk", "the disk of " + name_ + " is full: " + left, kFree);
+      add("disk_full", "disk", "the disk of " + name_ + " is full: " + left, kFree);
     else if (disk.capacity() != 0 && disk.room() < std::min(disk.capacity() / 10, kLowDiskBytes))
-      add(Level::Warning, "disk_low", "disk", "the disk of " + name_ + " is almost full: " + left, kFree);
+      add("disk_low", "disk", "the disk of " + name_ + " is almost full: " + left, kFree);
     if (disk.slow_sync_ms() != 0)
-      add(Level::Warning, "disk_slow", "disk",
+      add("disk_slow", "disk",
           "the disk of " + name_ + " takes " + go_duration_text(std::chrono::milliseconds(disk.slow_sync_ms())) +
               " for each sync",
           "check for throttling, other processes that use the disk, and errors in the kernel log");
@@ -110,7 +106,7 @@ class NodeCheck {
   void check_descriptors() {
     const std::int64_t open = node_.descriptors(), limit = node_.descriptors_max();
     if (limit > 0 && open >= limit / 8 * 5)
-      add(open >= limit - limit / 20 ? Level::Bad : Level::Warning, "descriptors", "descriptors",
+      add(Code("descriptors").critical_if(open >= limit - limit / 20), "descriptors",
           name_ + " has " + std::to_string(open) + " of at most " + std::to_string(limit) +
               " open files, so it may close idle connections and delay new ones",
           "raise the limit (LimitNOFILE, or ulimit -n), make the clients' connection pools smaller, or drop databases");
@@ -124,22 +120,18 @@ class NodeCheck {
 
 void check_peer(Findings& out, const Member& member) {
   if (!member.is_reachable())
-    out.push_back({.level = Level::Warning,
-                   .area = "cluster",
-                   .text = "node " + member.id + " at " + member.raft_addr + " cannot be reached: " + member.error,
-                   .advice = "start it, or open its Raft port in the firewall; if it is permanently lost, remove it "
+    out.push_back(finding_of("unreachable", "cluster",
+                             "node " + member.id + " at " + member.raft_addr + " cannot be reached: " + member.error,
+                             "start it, or open its Raft port in the firewall; if it is permanently lost, remove it "
                              "with `.remove " +
-                             member.id + "` in the shell",
-                   .code = "unreachable",
-                   .node = member.id});
+                                 member.id + "` in the shell",
+                             member.id));
   else if (std::abs(member.clock_offset_ms) > kClockOffsetMaxMs)
-    out.push_back({.level = Level::Warning,
-                   .area = "cluster",
-                   .text = "the clock of " + member.id + " differs by " +
-                           std::to_string(std::abs(member.clock_offset_ms) / 1000) + " s from this machine's clock",
-                   .advice = "run chrony or ntpd on all nodes",
-                   .code = "clock",
-                   .node = member.id});
+    out.push_back(finding_of("clock", "cluster",
+                             "the clock of " + member.id + " differs by " +
+                                 std::to_string(std::abs(member.clock_offset_ms) / 1000) +
+                                 " s from this machine's clock",
+                             "run chrony or ntpd on all nodes", member.id));
 }
 
 void compare_users(Findings& out, const Cluster& cluster) {
@@ -149,21 +141,17 @@ void compare_users(Findings& out, const Cluster& cluster) {
     if (member.status)
       (member.status->access().has_users() ? by_digest[member.status->access().digest()] : without).insert(member.id);
   if (!without.empty() && !by_digest.empty())
-    out.push_back({.level = Level::Bad,
-                   .area = "access",
-                   .text = "these nodes run without -auth, unlike the others, so anyone can read the data there: " +
-                           joined(without),
-                   .advice = "restart them with -auth and the users file of the other nodes",
-                   .code = "auth_differs"});
+    out.push_back(finding_of(
+        "auth_differs", "access",
+        "these nodes run without -auth, unlike the others, so anyone can read the data there: " + joined(without),
+        "restart them with -auth and the users file of the other nodes"));
   if (by_digest.size() < 2) return;
   Names groups;
   for (const auto& [digest, nodes] : by_digest) groups.insert("[" + joined(nodes) + "]");
-  out.push_back({.level = Level::Warning,
-                 .area = "access",
-                 .text = "the users files differ between the nodes " + joined(groups) +
-                         ", so a user that was revoked may still be served",
-                 .advice = "copy the same file to all nodes; each reloads it within a second",
-                 .code = "users_differ"});
+  out.push_back(finding_of(
+      "users_differ", "access",
+      "the users files differ between the nodes " + joined(groups) + ", so a user that was revoked may still be served",
+      "copy the same file to all nodes; each reloads it within a second"));
 }
 
 // Two codes, so that the alert for a token that has expired does not hide the next expiry.
@@ -178,12 +166,9 @@ void check_tokens(Findings& out, const Cluster& cluster, bool expired) {
                       " at " + rfc3339_text(WallTime(std::chrono::seconds(token.expires_ms() / 1000))));
   if (count == 0) return;
   if (count > kNamedMax) named.push_back("and " + std::to_string(count - kNamedMax) + " more");
-  out.push_back({.level = Level::Warning,
-                 .area = "access",
-                 .text = joined(named),
-                 .advice = "give the clients a new token from `.token create NAME`, check the last use of the old one "
-                           "with `.users`, and run `.token revoke ID`",
-                 .code = expired ? "token_expired" : "token_expiring"});
+  out.push_back(finding_of(expired ? Code("token_expired") : Code("token_expiring"), "access", joined(named),
+                           "give the clients a new token from `.token create NAME`, check the last use of the old one "
+                           "with `.users`, and run `.token revoke ID`"));
 }
 
 }  // namespace
@@ -197,12 +182,8 @@ Findings diagnose_files(const Node& node, WallTime now) {
 Findings diagnose(const Cluster& cluster) {
   // What it could say about the others would be wrong, and its remedies harmful.
   if (is_removed(cluster))
-    return {{.level = Level::Bad,
-             .area = "cluster",
-             .text = "this node is no longer a member of the cluster, so it refuses writes",
-             .advice = "stop it, or restart it with -join to add it again",
-             .code = "removed",
-             .node = cluster.self().id}};
+    return {finding_of("removed", "cluster", "this node is no longer a member of the cluster, so it refuses writes",
+                       "stop it, or restart it with -join to add it again", cluster.self().id)};
   Findings out;
   for (const Member& member : cluster.members) {
     check_peer(out, member);
@@ -218,15 +199,13 @@ Findings diagnose(const Cluster& cluster) {
 }
 
 Finding unlisted_directory(const std::string& node, const std::string& path) {
-  return {.level = Level::Warning,
-          .area = "databases",
-          .text = "the catalog does not list the database in " + path + (node.empty() ? "" : " on node " + node) +
-                  ", so it is neither served nor deleted",
-          .advice =
-              "if this remains when the node has caught up with the cluster, save its db.sqlite and db.sqlite-wal "
-              "if you need them, then stop the node and delete the directory",
-          .code = "unlisted",
-          .node = node};
+  return finding_of(
+      "unlisted", "databases",
+      "the catalog does not list the database in " + path + (node.empty() ? "" : " on node " + node) +
+          ", so it is neither served nor deleted",
+      "if this remains when the node has caught up with the cluster, save its db.sqlite and db.sqlite-wal "
+      "if you need them, then stop the node and delete the directory",
+      node);
 }
 
 std::string_view severity_of(Level level) {

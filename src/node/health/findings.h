@@ -1,5 +1,5 @@
 // The one place that decides what is wrong with a cluster, and what to do about it. /findings, /status, the metrics,
-// the log, doctor, the shell and the console only show its result. docs/reference/findings.md lists the codes. Pure.
+// the log, doctor, the shell and the console only show its result. codes.h lists the codes. Pure.
 #pragma once
 
 #include <cstdint>
