@@ -3,7 +3,7 @@
 // PRAGMA foreign_keys=ON. docs/develop/drivers.md has the rules, and docs/design/0028-drivers.md the reasons.
 
 import type { Row } from "./api";
-import { misuse, RqliteBatchError } from "./errors";
+import { misuse } from "./errors";
 import { resultSetOf } from "./results";
 import type { Session } from "./session";
 import type { Settings } from "./url";
@@ -69,7 +69,7 @@ function hasAction(program: Row[]): boolean {
 /** The index is that of the statement in a batch. */
 async function query(session: Session, statements: Bound[], index?: number): Promise<Row[]> {
   const reply = await session.execute(statements);
-  if (reply.code) throw index === undefined ? reply.error() : new RqliteBatchError(reply.message, reply.code, index);
+  if (reply.code) throw reply.error(index);
   const [statement] = statements;
   return resultSetOf(statement && { statement, result: reply.results[0] ?? {}, body: reply.body }, "auto").rows;
 }

@@ -2,7 +2,6 @@
 
 import { setImmediate as yieldToEventLoop } from "node:timers/promises";
 import type { InArgs, InStatement, IntMode, ResultSet, Row } from "./api";
-import { RqliteBatchError } from "./errors";
 import { checkedForActions } from "./foreign_keys";
 import { type Outcome, resultSetOf, rowsOf } from "./results";
 import type { Session } from "./session";
@@ -67,10 +66,7 @@ async function runAll(session: Session, statements: Bound[], into?: Spool, index
     let group = firstGroup(statements.slice(done, done + (session.inTransaction ? GROUP_STATEMENTS_MAX : 1)));
     if (session.foreignKeys === "guarded") group = await checkedForActions(session, group, indexes?.[done]);
     const reply = await session.execute(group, into);
-    if (reply.code) {
-      const index = indexes?.[done + reply.results.length - 1];
-      throw index === undefined ? reply.error() : new RqliteBatchError(reply.message, reply.code, index);
-    }
+    if (reply.code) throw reply.error(indexes?.[done + reply.results.length - 1]);
     outcomes.push(...group.map((statement, i) => ({ statement, result: reply.results[i] ?? {}, body: reply.body })));
   }
   return outcomes;

@@ -1,7 +1,7 @@
 // A response of /db/session. Its rows stay unparsed until the application gets them.
 
 import { createHash } from "node:crypto";
-import { Lost, RqliteError } from "./errors";
+import { Lost, RqliteBatchError, RqliteError } from "./errors";
 import { JsonReader, type Span } from "./json";
 import { Spool } from "./spool";
 
@@ -77,8 +77,10 @@ export class Reply {
     }
   }
 
-  error(): RqliteError {
-    return new RqliteError(this.message, this.code);
+  /** The index is that of the failed statement in a batch. */
+  error(index?: number): RqliteError {
+    if (index === undefined) return new RqliteError(this.message, this.code);
+    return new RqliteBatchError(this.message, this.code, index);
   }
 
   /** Covers the state, the errors, the columns and the typed rows. */
