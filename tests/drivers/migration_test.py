@@ -5,6 +5,7 @@ import contextlib
 import os
 import random
 import sqlite3
+import warnings
 from unittest import mock
 
 from python_test import new_database, node, raised, resources, rqlitepp, run_tests
@@ -51,6 +52,16 @@ def test_backfill_resumes_after_an_error_and_skips_later_rows():
     connection.executescript("UPDATE t SET n = 0 WHERE rowid = 500; INSERT INTO t VALUES(7)")
     assert changed + rqlitepp.backfill(connection, "t", INCREMENT, first=first, last=last) == 1000
     assert query(connection, "SELECT n, count(*) FROM t GROUP BY n") == [(1, 1000), (7, 1)]
+
+
+def test_backfill_advises_a_longer_limit_when_its_one_batch_times_out():
+    """The server has no code for this case, so the test also fails if its message changes."""
+    endless = "(WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s) SELECT count(*) FROM s, t)"
+    connection = with_rows(rqlitepp.connect(new_database()), [1])
+    _migration.execute(connection, "PRAGMA migration_timeout=100")
+    with warnings.catch_warnings(action="ignore"):
+        error = raised(rqlitepp.OperationalError, rqlitepp.backfill, connection, "t", INCREMENT.replace("1", endless))
+    assert error.sqlite_errorname == "SQLITE_INTERRUPT" and "PRAGMA migration_timeout" in error.__notes__[0]
 
 
 def test_backfill_sizes_its_batches_by_work_and_not_by_latency():
