@@ -52,7 +52,7 @@ def can_run(what, program):
 
 def pages():
     guides = ("docs/*.md", "docs/develop/*.md", "docs/migrate/*.md", "docs/operate/*.md")
-    names = ("backups", "configuration", "limits", "metrics", "locking")
+    names = ("backups", "configuration", "limits", "metrics", "locking", "shell")
     reference = (os.path.join("docs/reference", name + ".md") for name in names)
     patterns = ("README.md", *guides, *reference, "examples/clients/README.md")
     return [page for pattern in patterns for page in sorted(glob.glob(os.path.join(TOP, pattern)))]
