@@ -1259,7 +1259,7 @@ paths:
     get:
       operationId: explainPeriod
       summary: Explain what was slow in a past period
-      externalDocs: {url: "reference/slow-periods.md#http"}
+      externalDocs: {url: "operate/monitoring.md#explain-a-slow-period"}
       tags: [activity]
       x-permissions: [[status]]
       parameters:
@@ -1274,7 +1274,7 @@ paths:
           schema: {type: integer}
       responses:
         "200":
-          description: Up to 20 causes, worst first; see docs/reference/slow-periods.md. Their wording may change.
+          description: Up to 20 causes, worst first; see docs/operate/monitoring.md. Their wording may change.
           content:
             application/json:
               schema:

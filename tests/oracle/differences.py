@@ -111,7 +111,7 @@ DIFFERENCES = {
     "transaction.": switches_foreign_keys,
     "A Hrana 2 client cannot detect that an error rolled back its transaction, so the session treats that as "
     "an abort.": hidden_rollback,
-    "In a [shell](../operate/shell.md) script, an error inside a transaction rolls it back and skips its remaining "
+    "In a [shell](../reference/shell.md) script, an error inside a transaction rolls it back and skips its remaining "
     "statements. A script that contains only settings changes them for the whole cluster.": only_settings,
     "Requests with `tx=` have no session. Outside the transaction, they follow the rules "
     "of `/db/request`.": without_session,

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Takes the picture of the console that the manual shows, docs/operate/console.png, from a cluster of `rqlited init`.
+"""Takes the picture of the console that the manual shows, docs/reference/console.png, from a cluster of `rqlited init`.
 
 usage: screenshots.py [FOLDER]
 
@@ -116,7 +116,7 @@ def take_overview() -> None:
         cluster.shell("-e", fill % 9000, "-e", ".create shop", "-e", ".use shop", "-e", fill % 60000)
         enter(browser, cluster.nodes[0], "")
         browser.wait(".verdict", "Your data is safe")
-        picture(browser, os.path.join(TOP, "docs/operate/console.png"), 1200, 660, whole=False)
+        picture(browser, os.path.join(TOP, "docs/reference/console.png"), 1200, 660, whole=False)
 
 
 def take_all(folder: str) -> None:

@@ -1,5 +1,5 @@
 // Recorder: keeps the activity record of one database, from which `.slow` explains a past period
-// (docs/reference/slow-periods.md). A leader also sends its entries to the other members, so they outlive its machine.
+// (docs/operate/monitoring.md). A leader also sends its entries to the other members, so they outlive its machine.
 //
 // Threads: the loop `recorder`. report() and keep_copy() on any that may block, and lock_holder() on any.
 // Crash behavior: the last ten seconds are lost.

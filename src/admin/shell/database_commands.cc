@@ -1,4 +1,4 @@
-// .databases, .use, .create and .drop (docs/operate/shell.md#use-several-databases).
+// .databases, .use, .create and .drop (docs/reference/shell.md#databases).
 #include <algorithm>
 
 #include "base/database_name.h"

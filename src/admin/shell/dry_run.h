@@ -1,4 +1,4 @@
-// A dry run executes scripts in one transaction that is rolled back (docs/operate/shell.md#try-a-script). Pure.
+// A dry run executes scripts in one transaction that is rolled back (docs/reference/shell.md#dry-runs). Pure.
 //
 // Nothing that could end that transaction is sent: the transactions of the scripts become savepoints in it.
 #pragma once

@@ -1,4 +1,4 @@
-// A past period as people type it for .slow (docs/reference/slow-periods.md). It depends only on the local time zone.
+// A past period as people type it for .slow (docs/operate/monitoring.md). It depends only on the local time zone.
 #pragma once
 
 #include <cstdint>

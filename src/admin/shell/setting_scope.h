@@ -1,4 +1,4 @@
-// Decides from a run's input whether its setting PRAGMAs were meant for the cluster (docs/operate/shell.md). Pure.
+// Decides from a run's input whether its setting PRAGMAs were meant for the cluster (docs/reference/shell.md). Pure.
 //
 // They were if the run has nothing else. Before Release 3 it was enough that one part of the input (an argument, a file
 // or a piped line) had nothing else. Scripts of both kinds exist, so such a setting ends with the run, and the shell

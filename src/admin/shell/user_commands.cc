@@ -1,4 +1,4 @@
-// .users, .user, .grant, .revoke and .token (docs/operate/shell.md#manage-users).
+// .users, .user, .grant, .revoke and .token (docs/reference/shell.md#users).
 #include <algorithm>
 #include <set>
 
