@@ -2,26 +2,13 @@
 
 #include "base/assert.h"
 #include "base/go_text.h"
+#include "web/url_text.h"
 
 namespace rq::changes {
 namespace {
 
 // The text with what no URI may have in it escaped.
-std::string as_uri(std::string_view text) {
-  constexpr std::string_view kAllowed = "-._~:/?#[]@!$&'()*+,;=%", kDigits = "0123456789ABCDEF";
-  std::string out;
-  for (const char c : text) {
-    if ((c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-        kAllowed.find(c) != kAllowed.npos) {
-      out += c;
-    } else {
-      out += '%';
-      out += kDigits[static_cast<unsigned char>(c) >> 4];
-      out += kDigits[static_cast<unsigned char>(c) & 15];
-    }
-  }
-  return out;
-}
+std::string as_uri(std::string_view text) { return web::url_escaped(text, ":/?#[]@!$&'()*+,;=%"); }
 
 }  // namespace
 

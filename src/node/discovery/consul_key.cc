@@ -6,6 +6,7 @@
 #include "base/go_text.h"
 #include "base/json_reader.h"
 #include "discovery/store_client.h"
+#include "web/url_text.h"
 
 namespace rq::discovery {
 namespace {
@@ -52,11 +53,12 @@ Result<std::string> token_in(const std::string& path) {
 
 Result<web::Response> ConsulKey::ask(std::string method, const std::string& query, std::string body,
                                      const net::Patience& patience) {
-  web::Request request{
-      .method = std::move(method), .target = "/v1/kv/" + url_text(key_, true) + "?" + query, .body = std::move(body)};
+  web::Request request{.method = std::move(method),
+                       .target = "/v1/kv/" + web::url_escaped(key_, "/") + "?" + query,
+                       .body = std::move(body)};
   for (const auto& [name, value] : {std::pair("&dc=", &config_.datacenter), std::pair("&ns=", &config_.space),
                                     std::pair("&partition=", &config_.partition)})
-    if (!value->empty()) request.target += name + url_text(*value);
+    if (!value->empty()) request.target += name + web::url_escaped(*value);
   std::string token = config_.token;
   if (!config_.token_file.empty()) {  // anew each time: what writes it renews it
     RQ_TRY(token, token_in(config_.token_file));
@@ -81,7 +83,7 @@ Result<std::optional<LeaderKey::Found>> ConsulKey::read(const net::Patience& pat
 }
 
 Result<bool> ConsulKey::put(const LeaderNote& note, const std::string& version, const net::Patience& patience) {
-  RQ_TRY(const web::Response response, ask("PUT", "cas=" + url_text(version), encode(note), patience));
+  RQ_TRY(const web::Response response, ask("PUT", "cas=" + web::url_escaped(version), encode(note), patience));
   if (response.status != 200) return fail(refusal(config_.server, response, response.body));
   // Not starts_with(): GCC 12 takes the body for uninitialized there.
   if (response.body.compare(0, 4, "true") == 0) return true;

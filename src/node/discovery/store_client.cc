@@ -115,19 +115,4 @@ Error refusal(const web::Endpoint& by, const web::Response& response, std::strin
           by.name() + " responded with " + response.status_text() + (reason.empty() ? "" : ": " + reason)};
 }
 
-std::string url_text(std::string_view text, bool slashes_stay) {
-  static constexpr char kHex[] = "0123456789ABCDEF";
-  std::string out;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    const bool plain = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
-                       c == '_' || c == '.' || c == '~' || (slashes_stay && c == '/');
-    if (plain)
-      out += c;
-    else
-      out.append({'%', kHex[byte >> 4], kHex[byte & 15]});
-  }
-  return out;
-}
-
 }  // namespace rq::discovery

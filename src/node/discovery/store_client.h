@@ -42,7 +42,4 @@ class StoreClient {
 // asked for may have been done.
 Error refusal(const web::Endpoint& by, const web::Response& response, std::string_view why);
 
-// With all that could end a part of a URL as %XX; `/` too, unless it may stay.
-std::string url_text(std::string_view text, bool slashes_stay = false);
-
 }  // namespace rq::discovery
