@@ -10,7 +10,7 @@
 #include <optional>
 
 #include "base/go_json.h"
-#include "base/go_text.h"
+#include "base/json_writer.h"
 #include "base/letters.h"
 #include "base/strings.h"
 #include "text/decoder.h"
@@ -93,12 +93,6 @@ bool is_hash(std::string_view text) {
   return text.starts_with("$y$") && std::ranges::count(text, '$') == 4 && text.size() - digest == kYescryptDigest;
 }
 
-std::string in_quotes(std::string_view text) {
-  std::string out;
-  append_json_string(out, text);
-  return out;
-}
-
 // One element of the array, as it was written.
 struct Entry {
   User user;  // without its passwords
@@ -133,7 +127,7 @@ Result<Entry> read_entry(const rapidjson::Value& object) {
     const std::string_view written(member.name.GetString(), member.name.GetStringLength());
     const std::string key = lower_case(written);
     const bool repeated = !seen.insert(key).second;
-    if (repeated) entry.warnings.push_back("key " + in_quotes(written) + " occurs more than once");
+    if (repeated) entry.warnings.push_back("key " + json_string(written) + " occurs more than once");
     if (key == "username") {
       const std::string before = user.name;
       RQ_CHECK(read_text(member.value, key, user.name));
@@ -145,7 +139,7 @@ Result<Entry> read_entry(const rapidjson::Value& object) {
     } else if (std::string* const secret = optional_secret(entry, key)) {
       entry.other_secret = true;
       RQ_CHECK(read_text(member.value, key, *secret));
-      if (member.value.IsString() && secret->empty()) entry.warnings.push_back(in_quotes(key) + " is empty");
+      if (member.value.IsString() && secret->empty()) entry.warnings.push_back(json_string(key) + " is empty");
     } else if (key == "perms") {
       RQ_CHECK(read_permissions(member.value, user.permissions));
     } else if (key == "database") {
@@ -153,7 +147,7 @@ Result<Entry> read_entry(const rapidjson::Value& object) {
       if (user.database == kMainDatabase) user.database.clear();
     } else {
       entry.other_secret |= suggests_secret(key, member.value);
-      entry.warnings.push_back("unknown key " + in_quotes(written) + " is ignored (keys: " + joined(kKeys) + ")");
+      entry.warnings.push_back("unknown key " + json_string(written) + " is ignored (keys: " + joined(kKeys) + ")");
     }
   }
   for (const std::string key : {"password_hash", "secondary_password_hash"})
@@ -191,7 +185,7 @@ void add_warnings(Entry& entry) {
   for (const auto& [key, value] : {std::pair("username", &entry.user.name), std::pair("password", &entry.primary.text),
                                    std::pair("secondary_password", &entry.secondary.text)})
     if (!value->empty() && (is_blank(value->front()) || is_blank(value->back())))
-      warn(in_quotes(key) + " begins or ends with white space, which clients must send too");
+      warn(json_string(key) + " begins or ends with white space, which clients must send too");
   if (const std::string_view defect = defect_of(entry); !defect.empty())
     warn("the entry is skipped, so the user cannot log in: " + std::string(defect));
   else if (user.name == "*" && !(entry.primary.empty() && entry.secondary.empty()))
@@ -203,7 +197,7 @@ void add_warnings(Entry& entry) {
   for (const auto& [key, password] :
        {std::pair("password", &entry.primary), std::pair("secondary_password", &entry.secondary)})
     if (password->hash.empty() && is_hash(password->text))
-      warn(in_quotes(key) + " looks like a hash but is compared as plain text; use \"" + key + "_hash\"");
+      warn(json_string(key) + " looks like a hash but is compared as plain text; use \"" + key + "_hash\"");
 }
 
 // An empty password is valid only if it is the user's only one.
@@ -219,7 +213,7 @@ void add_entry(Entry entry, std::uint64_t line, Users& users, std::vector<std::s
   add_warnings(entry);
   const std::string name = entry.user.name;
   if (users.erase(name) != 0) entry.warnings.emplace_back("the entry replaces an earlier one with the same name");
-  const std::string where = "line " + std::to_string(line) + (name.empty() ? "" : ", user " + in_quotes(name)) + ": ";
+  const std::string where = "line " + std::to_string(line) + (name.empty() ? "" : ", user " + json_string(name)) + ": ";
   for (const std::string& warning : entry.warnings) warnings.push_back(where + warning);
   entry.user.passwords = passwords_of(entry);
   if (defect_of(entry).empty()) users.emplace(name, std::move(entry.user));
@@ -294,7 +288,7 @@ Result<CredentialStore> CredentialStore::parse(std::string_view file) {
     if (const User* const everybody = store.everybody();
         everybody != nullptr && reaches_main_data(everybody->permissions))
       return fail(Errc::BadRequest,
-                  "user " + in_quotes(name) +
+                  "user " + json_string(name) +
                       R"( has a "database", so "*" must not have all, query, execute, backup or load: )"
                       "an older node would run that user's requests on main. Write them as in \"query@main\"");
   }

@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "base/database_name.h"
-#include "base/go_text.h"
+#include "base/json_writer.h"
 
 namespace rq::auth {
 namespace {
@@ -93,8 +93,7 @@ bool has_table_grants(const Permissions& held) {
 std::string permission_problem(std::string_view text) {
   const std::size_t at = text.find('@');
   const Known* const known = find_known(text.substr(0, at));
-  std::string quoted;
-  append_json_string(quoted, text);
+  const std::string quoted = json_string(text);
   const std::size_t colon = text.find(':');
   if (text.substr(0, at) == kRead && at != std::string_view::npos) {
     const std::string_view table = colon == std::string_view::npos ? "" : text.substr(colon + 1);

@@ -1,7 +1,7 @@
 #include "catalog/request_rules.h"
 
 #include "base/database_name.h"
-#include "base/go_text.h"
+#include "base/json_writer.h"
 #include "base/strings.h"
 #include "catalog/coordinator_rules.h"
 #include "catalog/placement_rules.h"
@@ -204,12 +204,9 @@ Result<> carry_out(Catalog& catalog, const Observed& observed, const Request& re
 }  // namespace
 
 Result<> check_name(std::string_view name) {
-  if (!is_database_name(name)) {
-    std::string quoted;
-    append_json_string(quoted, name.substr(0, 100));
-    return fail(Errc::BadRequest, "invalid database name " + quoted +
+  if (!is_database_name(name))
+    return fail(Errc::BadRequest, "invalid database name " + json_string(name.substr(0, 100)) +
                                       ": use up to 63 lower-case letters, digits and hyphens, beginning with a letter");
-  }
   if (name == kMainDatabase) return fail(Errc::BadRequest, "the database main cannot be created, changed or dropped");
   if (is_reserved_database_name(name))
     return fail(Errc::BadRequest,

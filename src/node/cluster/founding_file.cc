@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/go_text.h"
 #include "base/json_reader.h"
+#include "base/json_writer.h"
 #include "base/strings.h"
 
 namespace rq::cluster {
@@ -62,11 +63,9 @@ Result<> write_founding(io::Disk& disk, const std::string& data_dir, const Found
                      "\",\"founder\":\"" + hex_text(founding.founder.value) + "\",\"members\":[";
   for (const Founding::Member& member : founding.members) {
     text += text.ends_with('[') ? "\n" : ",\n";
-    text += "{\"raft_id\":\"" + hex_text(member.raft_id.value) + "\",\"node_id\":";
-    append_json_string(text, member.node_id);
-    text += ",\"raft_addr\":";
-    append_json_string(text, member.raft_addr);
-    text += "}";
+    JsonObject line;
+    line.text("raft_id", hex_text(member.raft_id.value)).text("node_id", member.node_id);
+    text += line.text("raft_addr", member.raft_addr).json();
   }
   text += "]}\n";
   return io::write_file_atomically(disk, path_of(data_dir), text);

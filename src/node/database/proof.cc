@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/go_text.h"
+#include "base/json_writer.h"
 #include "base/log.h"
 #include "base/log_event.h"
 #include "cluster/peer_call.h"
@@ -400,9 +401,7 @@ void Proof::take_trust() {
     note_alarm();
   }
   log::warn("proof", "an operator marked this node as trusted; nodes that differ will resynchronize from its database");
-  std::string json = "{\"trusted\":";
-  append_json_string(json, view_.self().node_id);
-  trust->done(json + "}");
+  trust->done(JsonObject().text("trusted", view_.self().node_id).json());
 }
 
 void Proof::trust(const std::string& node_id, const pb::Credentials& credentials,
@@ -474,7 +473,9 @@ std::string Proof::json() const {
   const std::vector<replica::Member> members = view_.members();
   const std::lock_guard lock(mutex_);
   const std::map<std::uint64_t, ProofReport>& agreed = book_.agreed();
-  std::string out = "{\"apply_rules\":" + std::to_string(store_.apply_status().apply_rules) + ",\"nodes\":[";
+  JsonObject out;
+  out.number("apply_rules", store_.apply_status().apply_rules);
+  JsonArray nodes;
   for (const replica::Member& member : members) {
     const auto found = book_.last().find(member.raft_id);
     const bool silent = book_.is_silent(member.raft_id, now), known = found != book_.last().end() && !silent;
@@ -488,42 +489,34 @@ std::string Proof::json() const {
                         : last.odd()        ? "divergent"
                         : !compared         ? "unknown"
                                             : "ok";
-    if (out.back() != '[') out += ',';
-    out += "{\"id\":";
-    append_json_string(out, member.node_id);
-    out += ",\"index\":" + std::to_string(said.now.index.value) + ",\"chain\":\"" + hex_text(said.now.report.value) +
-           "\",\"state\":\"" + state + "\",\"voter\":" + (conf.is_voter(member.raft_id) ? "true" : "false") +
-           ",\"engine\":\"" + hex_text(said.now.report.engine) + "\"";
-    if (known) out += ",\"knows_apply_rules\":" + std::to_string(said.knows_apply_rules);
+    JsonObject node;
+    node.text("id", member.node_id).number("index", said.now.index.value);
+    node.text("chain", hex_text(said.now.report.value)).text("state", state);
+    node.flag("voter", conf.is_voter(member.raft_id)).text("engine", hex_text(said.now.report.engine));
+    if (known) node.number("knows_apply_rules", said.knows_apply_rules);
     if (said.scrub.index.value != 0) {
-      out += ",\"scrub\":{\"index\":" + std::to_string(said.scrub.index.value) + ",\"hash\":\"" +
-             hex_text(said.scrub.report.value) + "\",\"bytes\":" + std::to_string(said.scrub_done) +
-             ",\"total\":" + std::to_string(said.scrub_total) + "}";
+      JsonObject scrub;
+      scrub.number("index", said.scrub.index.value).text("hash", hex_text(said.scrub.report.value));
+      node.raw("scrub", scrub.number("bytes", said.scrub_done).number("total", said.scrub_total).json());
     }
     if (said.gap_after.value != 0) {  // until: null while it lasts
-      out += ",\"gap\":{\"after\":" + std::to_string(said.gap_after.value) +
-             ",\"until\":" + (said.gap_until.value == 0 ? "null" : std::to_string(said.gap_until.value)) + "}";
+      const std::string until = said.gap_until.value == 0 ? "null" : std::to_string(said.gap_until.value);
+      node.raw("gap", JsonObject().number("after", said.gap_after.value).raw("until", until).json());
     }
-    if (said.in_gap() && said.check.state == store::CheckReport::State::Failed) {
-      out += ",\"integrity_check\":";
-      append_json_string(out, said.check.error);
-    }
+    if (said.in_gap() && said.check.state == store::CheckReport::State::Failed)
+      node.text("integrity_check", said.check.error);
     if (!said.copy_of.empty()) {
       const auto source = std::ranges::find(members, said.copy_of.front(), &replica::Member::raft_id);
-      out += ",\"copy_of\":";
-      append_json_string(out, source == members.end() ? hex_text(said.copy_of.front().value) : source->node_id);
+      node.text("copy_of", source == members.end() ? hex_text(said.copy_of.front().value) : source->node_id);
     }
-    out += "}";
+    nodes.add(node);
   }
-  out += "],\"agreed_index\":" + std::to_string(agreed.empty() ? 0 : agreed.rbegin()->first) +
-         ",\"agreed_scrub_index\":" + std::to_string(book_.agreed_scrub().index.value);
+  out.raw("nodes", nodes.json()).number("agreed_index", agreed.empty() ? 0 : agreed.rbegin()->first);
+  out.number("agreed_scrub_index", book_.agreed_scrub().index.value);
   const GapPlan& plan = book_.gap_plan();
-  if (plan.step != GapPlan::Step::None) out += ",\"upgrade\":" + gap_json(plan, members);
-  if (book_.alarm() || plan.step == GapPlan::Step::Blocked) {
-    out += ",\"alarm\":";
-    append_json_string(out, book_.alarm().value_or(plan.reason));
-  }
-  return out + "}";
+  if (plan.step != GapPlan::Step::None) out.raw("upgrade", gap_json(plan, members));
+  if (book_.alarm() || plan.step == GapPlan::Step::Blocked) out.text("alarm", book_.alarm().value_or(plan.reason));
+  return out.json();
 }
 
 }  // namespace rq::database

@@ -6,6 +6,7 @@
 
 #include "base/address.h"
 #include "base/go_text.h"
+#include "base/json_writer.h"
 #include "base/log.h"
 #include "base/strings.h"
 
@@ -152,12 +153,7 @@ void DnsNames::status(JsonTree& tree) const {
   if (!error_.empty()) tree["last_error"] = error_;
   if (!contact_) return;
   tree["last_contact"] = rfc3339_text(*contact_);
-  std::string list = "[";
-  for (const std::string& address : last_) {
-    if (list.size() > 1) list += ",";
-    append_json_string(list, address);
-  }
-  tree["last_addresses"].set_raw(list + "]");
+  tree["last_addresses"].set_raw(json_strings(last_));
 }
 
 }  // namespace rq::discovery

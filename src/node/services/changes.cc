@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/go_text.h"
+#include "base/json_writer.h"
 #include "base/letters.h"
 #include "base/memory_budget.h"
 #include "base/strings.h"
@@ -269,11 +269,9 @@ void Changes::look_elsewhere(const http::Call& call, const Place& place) {
 void Changes::missing(const http::Call& call, const Place& place, Index after, const std::string& why) {
   const Index newest = around_->node.journal()->held().newest;
   if (place.returns) return answer(call, place, newest, why);
-  std::string body = R"({"error":)";
-  append_json_string(body, why);
-  body += ",\"first_index\":" + std::to_string(after.value + 1) + ",\"last_index\":" + std::to_string(newest.value) +
-          "}\n";
-  around_->api.respond(*call.exchange, 410, http::kJson, std::move(body));
+  JsonObject body;
+  body.text("error", why).number("first_index", after.value + 1).number("last_index", newest.value);
+  around_->api.respond(*call.exchange, 410, http::kJson, body.json() + "\n");
 }
 
 void Changes::answer(const http::Call& call, const Place& place, Index after, std::string reset) {

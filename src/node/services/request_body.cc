@@ -3,8 +3,8 @@
 #include <cmath>
 #include <set>
 
-#include "base/go_text.h"
 #include "base/json_reader.h"
+#include "base/json_writer.h"
 #include "text/decoder.h"
 
 namespace rq::services {
@@ -43,9 +43,8 @@ Result<> read_option(const std::string& key, const JsonValue& value, catalog::Re
     if (!count) return fail(Errc::BadRequest, R"("replicas" must be a number of nodes, or 0 for every node)");
     request.replicas = static_cast<std::uint32_t>(*count);
   } else {
-    std::string why = "unknown option ";
-    append_json_string(why, key.substr(0, 100));
-    return fail(Errc::BadRequest, why + " (options: foreign_keys, max_bytes, replicas, nodes)");
+    return fail(Errc::BadRequest, "unknown option " + json_string(key.substr(0, 100)) +
+                                      " (options: foreign_keys, max_bytes, replicas, nodes)");
   }
   return {};
 }

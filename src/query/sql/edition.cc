@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/go_text.h"
+#include "base/json_writer.h"
 #include "sql/tokens.h"
 
 namespace rq::sql {
@@ -55,16 +55,12 @@ class EditionCheck {
       RQ_CHECK(check_foreign_keys(name));
       RQ_CHECK(check_ids(name, definition));
     }
-    return "[" + findings_ + "]";
+    return findings_.json();
   }
 
  private:
   void add(std::string_view finding, std::string_view name, std::string_view detail) {
-    findings_ += findings_.empty() ? "[" : ",[";
-    append_json_string(findings_, finding);
-    append_json_string(findings_ += ',', name);
-    append_json_string(findings_ += ',', detail);
-    findings_ += ']';
+    findings_.raw(json_strings(std::array{finding, name, detail}));
   }
 
   Result<> check_quotes(const std::string& name, const std::string& type, const std::string& definition) {
@@ -108,7 +104,7 @@ class EditionCheck {
   }
 
   Connection& connection_;
-  std::string findings_;
+  JsonArray findings_;
 };
 
 void edition_check(sqlite3_context* context, int /*count*/, sqlite3_value** /*values*/) {

@@ -7,8 +7,8 @@
 
 #include "base/address.h"
 #include "base/assert.h"
-#include "base/go_text.h"
 #include "base/json_reader.h"
+#include "base/json_writer.h"
 #include "base/log.h"
 #include "base/log_event.h"
 #include "executor/executor.h"
@@ -126,16 +126,10 @@ std::string with_recovery(std::string text, std::uint32_t number) {
 
 // The voters are an object because older versions take the first list in the file for the peers.
 Result<> write_last_recovery(io::Disk& disk, const std::string& data_dir, const LastRecovery& recovery) {
-  std::string voters;
-  for (const std::string& id : recovery.voters) {
-    if (!voters.empty()) voters += ',';
-    append_json_string(voters, id);
-    voters += ":true";
-  }
-  return io::write_file_atomically(disk, recovery_path(data_dir),
-                                   "{\"term\":" + std::to_string(recovery.term.value) +
-                                       ",\"peers\":" + with_recovery(peers_text(recovery.peers), recovery.number) +
-                                       ",\"voters\":{" + voters + "}}\n");
+  JsonObject file, voters;
+  for (const std::string& id : recovery.voters) voters.flag(id, true);
+  file.number("term", recovery.term.value).raw("peers", with_recovery(peers_text(recovery.peers), recovery.number));
+  return io::write_file_atomically(disk, recovery_path(data_dir), file.raw("voters", voters.json()).json() + "\n");
 }
 
 }  // namespace
@@ -153,11 +147,8 @@ bool same_peers(const std::vector<Peer>& a, const std::vector<Peer>& b) { return
 std::string peers_text(const std::vector<Peer>& peers) {
   std::string out = "[";
   for (const Peer& peer : peers) {
-    out += out.size() > 1 ? ",\n {\"id\":" : "\n {\"id\":";
-    append_json_string(out, peer.id);
-    out += ",\"address\":";
-    append_json_string(out, peer.address);
-    out += std::string(",\"non_voter\":") + (peer.non_voter ? "true" : "false") + "}";
+    out += out.size() > 1 ? ",\n " : "\n ";
+    out += JsonObject().text("id", peer.id).text("address", peer.address).flag("non_voter", peer.non_voter).json();
   }
   return out + "\n]\n";
 }
