@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
-#include <cstring>
 #include <deque>
 #include <fstream>
 #include <map>
@@ -38,12 +37,6 @@ constexpr auto kLogSecondaryEvery = std::chrono::minutes(1);  // for each user
 
 using Done = std::function<void(Result<Caller>)>;
 
-std::string last_error() {
-  std::string reason = std::strerror(errno);
-  reason.front() = static_cast<char>(reason.front() | 0x20);
-  return reason;
-}
-
 struct FileState {
   timespec changed{};
   off_t size = 0;
@@ -67,13 +60,13 @@ struct Loaded {
 
 Result<Loaded> load(const std::string& path) {
   std::ifstream file(path, std::ios::binary);
-  if (!file) return fail(Errc::Io, "open " + path + ": " + last_error());
+  if (!file) return fail(Errc::Io, "open " + path + ": " + errno_text(errno));
   std::string text;
   for (char piece[16384]; file.read(piece, sizeof piece) || file.gcount() > 0;) {
     text.append(piece, static_cast<std::size_t>(file.gcount()));
     if (text.size() > kFileBytesMax) return fail(Errc::TooLarge, path + " is larger than 64 MiB");
   }
-  if (file.bad()) return fail(Errc::Io, "read " + path + ": " + last_error());
+  if (file.bad()) return fail(Errc::Io, "read " + path + ": " + errno_text(errno));
   RQ_TRY(CredentialStore users, CredentialStore::parse(text));
   const std::vector<std::string>& warnings = users.warnings();
   for (std::size_t i = 0; i < std::min(warnings.size(), kWarningsMax); ++i)

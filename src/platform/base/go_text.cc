@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/json_indenter.h"
+#include "base/letters.h"
 
 namespace rq {
 namespace {
@@ -166,6 +167,12 @@ constexpr char kBase64[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz
 std::string hex_text(std::uint64_t value) {
   char text[17];
   std::snprintf(text, sizeof text, "%016llx", static_cast<unsigned long long>(value));
+  return text;
+}
+
+std::string errno_text(int error) {
+  std::string text = std::strerror(error);
+  text.front() = lower_letter(text.front());
   return text;
 }
 

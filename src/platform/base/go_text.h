@@ -25,6 +25,8 @@ std::string friendly_size(std::uint64_t bytes);
 
 // 16 lowercase digits.
 std::string hex_text(std::uint64_t value);
+// strerror() with its first letter in lower case: "no such file or directory".
+std::string errno_text(int error);
 
 bool is_utf8(std::string_view text);
 

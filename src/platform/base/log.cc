@@ -35,16 +35,15 @@ Watch& the_watch() {
   return *watch;
 }
 
+}  // namespace
+
 std::string time_text() {
   const std::time_t now = std::time(nullptr);
   std::tm parts{};
   localtime_r(&now, &parts);
   char text[32];
-  const std::size_t length = std::strftime(text, sizeof text, "%Y/%m/%d %H:%M:%S", &parts);
-  return {text, length};
+  return {text, std::strftime(text, sizeof text, "%Y/%m/%d %H:%M:%S", &parts)};
 }
-
-}  // namespace
 
 std::optional<Level> parse_level(std::string_view word) {
   const std::string lower = lower_case(word);

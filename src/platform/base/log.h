@@ -7,6 +7,7 @@
 #pragma once
 
 #include <optional>
+#include <string>
 #include <string_view>
 
 namespace rq::log {
@@ -21,6 +22,7 @@ void set_level(Level lowest);       // default Info
 void set_raft_level(Level lowest);  // of the component raft, on top of the other; default Warn
 void set_format(Format format);     // default Text
 Level level();
+std::string time_text();  // the present local time, as in a text line
 
 void write(Level level, std::string_view component, std::string_view text);
 

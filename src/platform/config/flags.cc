@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "base/letters.h"
+#include "base/log.h"
 #include "base/strings.h"
 #include "config/validate.h"
 
@@ -228,14 +229,6 @@ void declare_observability(FlagSet& flags, Options& o) {
   flags.path("trace-profile", o.trace_profile, "Not supported; use -cpu-profile");
 }
 
-std::string log_time() {
-  const std::time_t now = std::time(nullptr);
-  std::tm parts{};
-  localtime_r(&now, &parts);
-  char text[32];
-  return {text, std::strftime(text, sizeof text, "%Y/%m/%d %H:%M:%S", &parts)};
-}
-
 std::string short_usage(const FlagSet& flags) {
   std::string out = std::string(kCommandUsage) + "\nCommon flags (\"rqlited -h\" lists all):\n";
   for (const std::string name : {"config", "node-id", "http-addr", "http-adv-addr", "raft-addr", "raft-adv-addr",
@@ -395,7 +388,8 @@ std::variant<Settings, Exit> parse(const Invocation& invocation) {
   if (invocation.arguments.empty() && !flags.given("data-dir")) {
     if (is_doctor) return Exit{2, kDoctorUsage};
     return Exit{
-        1, "[rqlited] " + log_time() + " failed to parse command-line flags: missing required argument: DataPath\n"};
+        1,
+        "[rqlited] " + log::time_text() + " failed to parse command-line flags: missing required argument: DataPath\n"};
   }
   if (auto exit = check(flags, options)) return *exit;
   if (flags.rest().size() == 1)

@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <cerrno>
 #include <climits>
-#include <cstring>
 
 #include "base/address.h"
 #include "base/go_text.h"
@@ -171,12 +170,6 @@ Problem check_limits(const Options& o) {
   return std::nullopt;
 }
 
-std::string last_error() {  // as Go writes it
-  std::string reason = std::strerror(errno);
-  if (!reason.empty() && reason[0] >= 'A' && reason[0] <= 'Z') reason[0] = static_cast<char>(reason[0] + 32);
-  return reason;
-}
-
 // What is named must be there before anything is bound.
 Problem check_files(const Options& o) {
   static constexpr const char* kMux = "failed to start node mux: failed to create node-to-node mux: ";
@@ -193,7 +186,7 @@ Problem check_files(const Options& o) {
         File{o.otlp_ca_cert, "failed to start OTLP metrics: "}, File{o.otlp_cert, "failed to start OTLP metrics: "},
         File{o.otlp_key, "failed to start OTLP metrics: "}})
     if (!file.path.empty() && ::access(file.path.c_str(), R_OK) != 0)
-      return file.what + ("open " + file.path) + ": " + last_error();
+      return file.what + ("open " + file.path) + ": " + errno_text(errno);
   return std::nullopt;
 }
 

@@ -10,6 +10,8 @@
 #include <cstdio>
 #include <cstring>
 
+#include "base/go_text.h"
+
 namespace rq::tls {
 namespace {
 
@@ -22,8 +24,7 @@ using InfosPtr = std::unique_ptr<STACK_OF(X509_INFO), Freer<&free_infos>>;
 Result<std::string> read_file(const File& source) {
   const std::string& path = source.name;
   const auto failed = [&] {
-    std::string reason = std::strerror(errno);
-    reason.front() = static_cast<char>(reason.front() | 0x20);
+    const std::string reason = errno_text(errno);
     return fail(Errc::Io, "open " + path + ": " + reason);
   };
   const std::unique_ptr<FILE, Freer<&std::fclose>> file(std::fopen(source.path.c_str(), "re"));

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include <array>
-#include <atomic>
 #include <cerrno>
 #include <cstdlib>
 #include <chrono>
@@ -17,6 +16,7 @@
 #include <mutex>
 
 #include "base/assert.h"
+#include "base/go_text.h"
 #include "base/log.h"
 #include "tls/files.h"
 #include "tls/openssl.h"
@@ -34,12 +34,6 @@ constexpr const char* kSystemFiles[] = {"/etc/ssl/certs/ca-certificates.crt",
                                         "/etc/pki/tls/cacert.pem",
                                         "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
                                         "/etc/ssl/cert.pem"};
-
-std::string errno_text(const std::string& call, const std::string& path) {
-  std::string reason = std::strerror(errno);
-  reason.front() = static_cast<char>(reason.front() | 0x20);
-  return call + " " + path + ": " + reason;
-}
 
 // ---- session
 
@@ -289,8 +283,10 @@ Result<Facts> SslConfig::facts() const {
     if (path->empty()) continue;
     struct stat found {};
     // In the words that each kind of file has always had.
-    if (::stat(path->c_str(), &found) != 0)
-      return fail(Errc::Io, errno_text(path == &ca_file_ ? "open" : "stat", *path));
+    if (::stat(path->c_str(), &found) != 0) {
+      const std::string reason = errno_text(errno);
+      return fail(Errc::Io, (path == &ca_file_ ? "open " : "stat ") + *path + ": " + reason);
+    }
     if (!S_ISREG(found.st_mode)) return Facts{};  // a pipe can be read once, so nothing is ever read again
     facts.of = {static_cast<std::int64_t>(found.st_dev), static_cast<std::int64_t>(found.st_ino), found.st_size,
                 found.st_mtim.tv_sec, found.st_mtim.tv_nsec};

@@ -10,15 +10,14 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <cstring>
+
+#include "base/go_text.h"
 
 namespace rq::web {
 namespace {
 
 tl::unexpected<Error> broken(int error) {
-  std::string text = error == EPIPE ? "connection reset by peer" : std::strerror(error);
-  if (text.front() >= 'A' && text.front() <= 'Z') text.front() = static_cast<char>(text.front() + 32);
-  return fail(Errc::Closed, text);
+  return fail(Errc::Closed, error == EPIPE ? "connection reset by peer" : errno_text(error));
 }
 
 // In words of our own where OpenSSL's say little.
