@@ -1,5 +1,4 @@
 // The database as a whole: GET /db/backup, POST /db/load, POST /boot (docs/reference/http.md#dbload-boot-dbbackup).
-#include <algorithm>
 #include <mutex>
 
 #include "base/go_text.h"
@@ -73,11 +72,7 @@ bool resumes(std::string_view range) {
 std::uint64_t size_of_database(std::string_view start) {
   constexpr std::size_t kPageSize = 16, kChangeCounter = 24, kPageCount = 28, kValidFor = 92, kHeaderBytes = 100;
   if (start.size() < kHeaderBytes || !start.starts_with("SQLite format 3")) return 0;
-  const auto number = [start](std::size_t at, std::size_t size) {
-    std::uint64_t value = 0;
-    for (const char byte : start.substr(at, size)) value = value << 8 | static_cast<unsigned char>(byte);
-    return value;
-  };
+  const auto number = [start](std::size_t at, std::size_t size) { return big_endian(start.substr(at, size)); };
   if (number(kChangeCounter, 4) != number(kValidFor, 4)) return 0;
   const std::uint64_t page = number(kPageSize, 2);
   return (page == 1 ? 65536 : page) * number(kPageCount, 4);

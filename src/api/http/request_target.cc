@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <utility>
-#include <vector>
 
 #include "base/go_text.h"
 #include "base/letters.h"
@@ -172,9 +171,7 @@ Result<QueryPairs> parse_query(std::string_view query) {
   out.reserve(kUsualPairs);
   const bool is_plain = query.find('%') == std::string_view::npos && query.find('+') == std::string_view::npos;
   while (!query.empty()) {
-    const std::size_t end = std::min(query.find('&'), query.size());
-    const std::string_view part = query.substr(0, end);
-    query.remove_prefix(std::min(end + 1, query.size()));
+    const std::string_view part = take_until(query, '&');
     if (part.empty()) continue;
     const std::size_t equals = std::min(part.find('='), part.size());
     auto& [key, value] = out.emplace_back(part.substr(0, equals), part.substr(std::min(equals + 1, part.size())));

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/go_text.h"
+#include "base/strings.h"
 
 namespace rq {
 
@@ -19,9 +20,7 @@ void JsonTree::set(std::string_view text) {
 const JsonTree* JsonTree::find(std::string_view key) const {
   const JsonTree* part = this;
   while (!key.empty() && part->raw_.empty()) {
-    const std::string_view name = key.substr(0, key.find('.'));
-    key.remove_prefix(std::min(name.size() + 1, key.size()));
-    const auto found = part->members_.find(name);
+    const auto found = part->members_.find(take_until(key, '.'));
     if (found == part->members_.end()) return nullptr;
     part = &found->second;
   }

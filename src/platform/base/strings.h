@@ -19,14 +19,18 @@ constexpr std::string_view trimmed(std::string_view text, std::string_view chara
   return text.substr(0, text.find_last_not_of(characters) + 1);
 }
 
+// Returns what precedes the first `separator`, or all of `text`, and removes that and the separator from `text`.
+constexpr std::string_view take_until(std::string_view& text, char separator) {
+  const std::string_view part = text.substr(0, text.find(separator));
+  text.remove_prefix(std::min(part.size() + 1, text.size()));
+  return part;
+}
+
 // The items of a comma-separated list, trimmed of `characters`. Empty ones are skipped.
 inline std::vector<std::string_view> list_items(std::string_view list, std::string_view characters) {
   std::vector<std::string_view> items;
-  while (!list.empty()) {
-    const std::size_t end = std::min(list.find(','), list.size());
-    if (const std::string_view item = trimmed(list.substr(0, end), characters); !item.empty()) items.push_back(item);
-    list.remove_prefix(std::min(end + 1, list.size()));
-  }
+  while (!list.empty())
+    if (const std::string_view item = trimmed(take_until(list, ','), characters); !item.empty()) items.push_back(item);
   return items;
 }
 
@@ -57,6 +61,13 @@ std::optional<Number> to_number(std::string_view text, auto... base) {
   Number number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number, base...);
   if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return number;
+}
+
+// The number that up to 8 bytes encode, with the most significant one first.
+constexpr std::uint64_t big_endian(std::string_view bytes) {
+  std::uint64_t number = 0;
+  for (const char byte : bytes) number = (number << 8U) | static_cast<unsigned char>(byte);
   return number;
 }
 

@@ -1,20 +1,15 @@
 #include "backup/image_check.h"
 
+#include "base/strings.h"
 #include "sql/soundness.h"
 
 namespace rq::backup {
 namespace {
 
-std::uint32_t number_at(std::string_view bytes, std::size_t at, std::size_t size) {
-  std::uint32_t out = 0;
-  for (std::size_t i = 0; i < size; ++i) out = out << 8 | static_cast<unsigned char>(bytes[at + i]);
-  return out;
-}
-
 tl::unexpected<Error> invalid(const std::string& why) { return fail(Errc::Corrupt, "invalid SQLite data: " + why); }
 
 std::uint64_t page_bytes_of(std::string_view header) {
-  const std::uint32_t bytes = number_at(header, 16, 2);
+  const std::uint64_t bytes = big_endian(header.substr(16, 2));
   return bytes == 1 ? 65536 : bytes;
 }
 
@@ -27,8 +22,8 @@ bool has_libsql_vector_index(sql::Connection& connection) {
 
 // The count of pages in the header is valid when whoever wrote it last also wrote the change counter.
 std::uint64_t image_bytes(std::string_view header) {
-  const std::uint64_t pages = number_at(header, 28, 4);
-  if (pages == 0 || number_at(header, 24, 4) != number_at(header, 92, 4)) return UINT64_MAX;
+  const std::uint64_t pages = big_endian(header.substr(28, 4));
+  if (pages == 0 || big_endian(header.substr(24, 4)) != big_endian(header.substr(92, 4))) return UINT64_MAX;
   return pages * page_bytes_of(header);
 }
 

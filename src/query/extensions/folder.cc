@@ -9,6 +9,7 @@
 #include "base/digest.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "extensions/unpack.h"
 
 namespace rq::extensions {
@@ -98,10 +99,7 @@ Result<std::uint64_t> digest_of(io::Disk& disk, const std::string& path) {
     digest.add(piece);
     at += piece.size();
   }
-  std::uint64_t value = 0;
-  const std::string bytes = digest.value();
-  for (std::size_t i = 0; i < sizeof value; ++i) value = value << 8 | static_cast<unsigned char>(bytes[i]);
-  return value;
+  return big_endian(digest.value().substr(0, 8));
 }
 
 std::uint32_t id_of(const sql::ExtensionSet& set) {
@@ -109,9 +107,7 @@ std::uint32_t id_of(const sql::ExtensionSet& set) {
   Digest digest;
   digest.add(set.trusted ? "trusted" : "");
   for (const sql::ExtensionFile& file : set.files) digest.add("/" + file.name + "/" + hex_text(file.digest));
-  std::uint32_t id = 0;
-  for (const char byte : digest.value().substr(0, sizeof id)) id = id << 8 | static_cast<unsigned char>(byte);
-  return std::max(id, 1u);
+  return std::max(static_cast<std::uint32_t>(big_endian(digest.value().substr(0, 4))), 1u);
 }
 
 Result<sql::ExtensionSet> read_set(io::Disk& disk, const std::string& folder) {

@@ -4,6 +4,7 @@
 #include <future>
 
 #include "base/log.h"
+#include "base/strings.h"
 #include "executor/schema_check.h"
 #include "ledger/recovery.h"
 #include "sql/soundness.h"
@@ -25,8 +26,7 @@ class Answer final : public executor::SqlWaiter {
 };
 
 std::uint64_t page_bytes_of(std::string_view page1) {
-  const auto byte = [&](std::size_t at) { return static_cast<std::uint64_t>(static_cast<unsigned char>(page1[at])); };
-  const std::uint64_t bytes = byte(16) << 8 | byte(17);
+  const std::uint64_t bytes = big_endian(page1.substr(16, 2));
   return bytes == 1 ? kPageBytesMax : bytes;
 }
 
