@@ -9,9 +9,9 @@
 #include <cstring>
 #include <map>
 #include <utility>
-#include <vector>
 
 #include "base/go_text.h"
+#include "base/strings.h"
 #include "command/packed_parameters.h"
 
 namespace rq::http {
@@ -62,10 +62,7 @@ int hex_value(char c) { return c <= '9' ? c - '0' : (c | 0x20) - 'a' + 10; }
 
 // x'HEX' with white space around it, an even number of digits.
 bool blob_text(std::string_view text, std::string& out) {
-  constexpr std::string_view kSpace = " \t\n\r\v\f";
-  const std::size_t begin = text.find_first_not_of(kSpace);
-  if (begin == std::string_view::npos) return false;
-  text = text.substr(begin, text.find_last_not_of(kSpace) - begin + 1);
+  text = rq::trimmed(text);
   if (text.size() < 3 || (text[0] != 'x' && text[0] != 'X') || text[1] != '\'' || text.back() != '\'') return false;
   text = text.substr(2, text.size() - 3);
   if (text.size() % 2 != 0 || !std::ranges::all_of(text, is_hex)) return false;
@@ -265,10 +262,8 @@ class Handler {
   bool number(std::string_view text) {
     if (in_bytes_) return typed_ == Typed::No ? byte(text) : type_defect("string");
     if (!parameters_began_) return not_request();
-    std::int64_t integer = 0;
-    const auto whole = std::from_chars(text.data(), text.data() + text.size(), integer);
-    if (whole.ec == std::errc() && whole.ptr == text.data() + text.size()) {
-      add({.kind = pb::Value::kInteger, .integer = integer});
+    if (const auto integer = to_number<std::int64_t>(text)) {
+      add({.kind = pb::Value::kInteger, .integer = *integer});
       return true;
     }
     double real = 0;
@@ -287,10 +282,9 @@ class Handler {
   }
 
   bool byte(std::string_view text) {
-    unsigned number = 256;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-    if (error != std::errc() || end != text.data() + text.size() || number > 255) return type_defect(text);
-    bytes_ += static_cast<char>(number);
+    const auto number = to_number<std::uint8_t>(text);
+    if (!number) return type_defect(text);
+    bytes_ += static_cast<char>(*number);
     return true;
   }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string_view>
 
+#include "base/strings.h"
 #include "http/session_cookie.h"
 
 namespace rq::http {
@@ -13,12 +14,7 @@ namespace {
 constexpr std::size_t kLineEnds = 4;   // ": " and CRLF
 constexpr std::size_t kLastChunk = 5;  // "0", CRLF, CRLF
 
-std::string trimmed(beast::string_view text) {
-  const auto is_space = [](char c) { return c == ' ' || c == '\t'; };
-  while (!text.empty() && is_space(text.front())) text.remove_prefix(1);
-  while (!text.empty() && is_space(text.back())) text.remove_suffix(1);
-  return {text.data(), text.size()};
-}
+std::string trimmed(beast::string_view text) { return std::string(rq::trimmed({text.data(), text.size()}, " \t")); }
 }  // namespace
 
 RequestParser::RequestParser(std::size_t head_bytes) : head_bytes_(head_bytes) {

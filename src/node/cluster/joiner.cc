@@ -3,6 +3,7 @@
 #include <future>
 
 #include "base/log.h"
+#include "base/strings.h"
 #include "cluster/peer_call.h"
 #include "transport/frames.h"
 #include "web/client.h"
@@ -14,12 +15,6 @@ constexpr auto kProbeTimeout = std::chrono::seconds(2);
 constexpr auto kJoinTimeout = std::chrono::seconds(5);
 constexpr auto kLeaderTimeout = std::chrono::seconds(5);  // until the first message of a leader that has let us in
 constexpr int kHopsMax = 10;
-
-std::string list_text(const std::vector<std::string>& items) {
-  std::string out = "[";
-  for (const std::string& item : items) out += (out.size() > 1 ? " " : "") + item;
-  return out + "]";
-}
 
 // One attempt, on its way from node to node.
 struct Attempt : std::enable_shared_from_this<Attempt> {
@@ -83,6 +78,7 @@ Result<> Joiner::join_through(const std::string& addr, std::chrono::nanoseconds 
 }
 
 Result<> Joiner::join(const JoinOptions& options) {
+  const std::string failure = "failed to join cluster at [" + joined(options.addresses, " ") + "]";
   for (int attempt = 1;; ++attempt) {
     for (const std::string& addr : options.addresses) {
       const Result<> joined = join_through(addr, kJoinTimeout);
@@ -100,12 +96,11 @@ Result<> Joiner::join(const JoinOptions& options) {
       return {};
     }
     if (attempt >= options.attempts) break;
-    log::warn("cluster-join", "failed to join cluster at " + list_text(options.addresses) + ", sleeping before retry");
+    log::warn("cluster-join", failure + ", sleeping before retry");
     (void)view_.wait_until(clock_.now() + options.interval, [this] { return in_cluster(); });
     if (view_.stopping()) return fail(Errc::Canceled, "failed to join cluster: join operation canceled");
   }
-  log::error("cluster-join", "failed to join cluster at " + list_text(options.addresses) + ", after " +
-                                 std::to_string(options.attempts) + " attempt(s)");
+  log::error("cluster-join", failure + ", after " + std::to_string(options.attempts) + " attempt(s)");
   return fail(Errc::BadRequest, "failed to join cluster: failed to join cluster");
 }
 

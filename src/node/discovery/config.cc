@@ -1,12 +1,11 @@
 #include "discovery/config.h"
 
-#include <algorithm>
 #include <limits>
 #include <optional>
 
 #include "base/duration.h"
-#include "base/go_json.h"
 #include "base/json_reader.h"
+#include "base/letters.h"
 
 namespace rq::discovery {
 namespace {
@@ -33,12 +32,12 @@ class Fields {
   void take(std::string_view name, const Take& take) {
     pass(name);
     for (const JsonField& member : object_.fields()) {  // of several with one name the last counts
-      if (!result_ || !is_json_name(member.name, name) || member.value.is_null()) continue;
+      if (!result_ || !equal_but_case(member.name, name) || member.value.is_null()) continue;
       result_ = take(member.value, "struct field Config." + path_ + std::string(name));
     }
   }
   void pass(std::string_view name) {  // known, and of no use here
-    std::erase_if(left_, [&](const std::string& there) { return is_json_name(there, name); });
+    std::erase_if(left_, [&](const std::string& there) { return equal_but_case(there, name); });
   }
   void text(std::string_view name, std::string& out) {
     take(name, [&](const JsonValue& value, const std::string& field) -> Result<> {
@@ -132,7 +131,7 @@ void read_tls(Fields& in, TlsConfig& out, bool* given = nullptr) {
 }
 
 bool begins(std::string_view text, std::string_view lower) {
-  return text.size() >= lower.size() && is_json_name(text.substr(0, lower.size()), lower);
+  return equal_but_case(text.substr(0, lower.size()), lower);
 }
 
 // host:port, or a URL.
@@ -162,7 +161,7 @@ ConsulTexts consul_defaults(const std::function<const char*(const char*)>& varia
     const char* const text = variable(name);
     return std::string(text == nullptr ? "" : text);
   };
-  const auto is = [&](const char* name, std::string_view what) { return is_json_name(value(name), what); };
+  const auto is = [&](const char* name, std::string_view what) { return equal_but_case(value(name), what); };
   ConsulTexts out;
   out.address = value("CONSUL_HTTP_ADDR");
   if (out.address.empty()) out.address = "localhost:8500";

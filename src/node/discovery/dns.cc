@@ -85,12 +85,6 @@ class Targets {
   Error error_;
 };
 
-std::string list_text(const std::vector<std::string>& items) {
-  std::string out = "[";
-  for (const std::string& item : items) out += (out.size() > 1 ? " " : "") + item;
-  return out + "]";
-}
-
 }  // namespace
 
 DnsNames::DnsNames(DnsConfig config, Records records, std::string fixed, const Clock& clock)
@@ -114,7 +108,7 @@ Result<DnsNames::Texts> DnsNames::look_up(const net::Patience& patience) {
   contact_ = clock_.wall();
   if (*found != last_)
     log::info(records_ == Records::Addresses ? "disco-dns" : "disco-dnssrv",
-              "resolved addresses: " + list_text(*found));
+              "resolved addresses: [" + joined(*found, " ") + "]");
   last_ = *found;
   return found;
 }

@@ -3,10 +3,10 @@
 #include <algorithm>
 
 #include "base/address.h"
-#include "base/go_json.h"
 #include "base/go_text.h"
 #include "base/json_reader.h"
 #include "base/json_writer.h"
+#include "base/letters.h"
 #include "base/strings.h"
 
 namespace rq::discovery {
@@ -30,10 +30,10 @@ Result<LeaderNote> decode_note(std::string_view text) {
     // these texts come into logs
     if (std::ranges::any_of(value, [](char c) { return static_cast<unsigned char>(c) < 0x20; }))
       return fail(Errc::Corrupt, std::string(name) + " has control characters");
-    if (is_json_name(name, "id")) out.node_id = value;
-    if (is_json_name(name, "api_addr")) out.api_url = value;
-    if (is_json_name(name, "addr")) out.raft_addr = value;
-    if (is_json_name(name, "cluster")) cluster = value;
+    if (equal_but_case(name, "id")) out.node_id = value;
+    if (equal_but_case(name, "api_addr")) out.api_url = value;
+    if (equal_but_case(name, "addr")) out.raft_addr = value;
+    if (equal_but_case(name, "cluster")) cluster = value;
   }
   const Result<Address> address = parse_address(out.raft_addr);
   if (!address) return fail(Errc::Corrupt, "addr \"" + out.raft_addr + "\": " + address.error().detail);

@@ -1,6 +1,6 @@
 #include "base/go_json.h"
 
-#include <algorithm>
+#include "base/hex.h"
 
 namespace rq {
 namespace {
@@ -9,9 +9,7 @@ std::string quoted(char c) {
   if (c == '\'') return "'\\''";
   if (c == '"') return "'\"'";
   if (static_cast<unsigned char>(c) >= 0x20 && static_cast<unsigned char>(c) < 0x7f) return std::string("'") + c + "'";
-  static constexpr char kHex[] = "0123456789abcdef";
-  const auto byte = static_cast<unsigned char>(c);
-  return std::string("'\\x") + kHex[byte >> 4] + kHex[byte & 15] + "'";
+  return "'\\x" + hex_of({&c, 1}) + "'";
 }
 
 std::string_view place_of(rapidjson::ParseErrorCode code) {
@@ -69,10 +67,6 @@ std::string json_problem(std::string_view text, rapidjson::ParseErrorCode code, 
 
 std::string json_mismatch(const rapidjson::Value& value, const std::string& into) {
   return "json: cannot unmarshal " + std::string(type_name(value)) + " into Go " + into;
-}
-
-bool is_json_name(std::string_view name, std::string_view lower) {
-  return std::ranges::equal(name, lower, [](char a, char b) { return (a >= 'A' && a <= 'Z' ? a + 32 : a) == b; });
 }
 
 }  // namespace rq

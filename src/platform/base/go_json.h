@@ -13,7 +13,5 @@ namespace rq {
 std::string json_problem(std::string_view text, rapidjson::ParseErrorCode code, std::size_t at);
 // A value of the wrong type. `into`: "struct field Config.port of type int", "value of type []string".
 std::string json_mismatch(const rapidjson::Value& value, const std::string& into);
-// Go's decoder takes names in any case. `lower`: in lower case.
-bool is_json_name(std::string_view name, std::string_view lower);
 
 }  // namespace rq

@@ -2,8 +2,9 @@
 // /etc/hosts.
 #pragma once
 
-#include <algorithm>
 #include <string_view>
+
+#include "base/letters.h"
 
 namespace rq {
 
@@ -12,9 +13,7 @@ inline constexpr const char* kLoopback = "127.0.0.1";  // what such a name stand
 inline bool is_localhost(std::string_view host) {
   constexpr std::string_view kName = "localhost";
   if (host.size() < kName.size()) return false;
-  const std::string_view tail = host.substr(host.size() - kName.size());
-  const bool named = std::equal(tail.begin(), tail.end(), kName.begin(),
-                                [](char a, char b) { return (a >= 'A' && a <= 'Z' ? a + 32 : a) == b; });
+  const bool named = equal_but_case(host.substr(host.size() - kName.size()), kName);
   return named && (host.size() == kName.size() || host[host.size() - kName.size() - 1] == '.');
 }
 

@@ -33,6 +33,7 @@
 
 #include "base/letters.h"
 #include "base/strings.h"
+#include "config/validate.h"
 #include "text/decoder.h"
 
 namespace rq::config {
@@ -47,12 +48,8 @@ tl::unexpected<Error> refuse(std::string problem) { return fail(Errc::BadRequest
 
 // The items of a comma-separated list, without the white space around them.
 Names items_of(std::string_view list) {
-  Names items;
-  for (std::size_t at = 0; !list.empty() && at <= list.size();) {
-    const std::size_t end = std::min(list.find(',', at), list.size());
-    items.emplace_back(trimmed(list.substr(at, end - at), " \t\r\n"));
-    at = end + 1;
-  }
+  Names items = split_list(std::string(list));
+  for (std::string& item : items) item = std::string(trimmed(item, " \t\r\n"));
   return items;
 }
 

@@ -5,6 +5,8 @@
 #include <string>
 #include <string_view>
 
+#include "base/hex.h"
+
 namespace rq::sql {
 namespace {
 
@@ -55,10 +57,7 @@ std::string in_quotes(std::string_view name) {
       out += '\\';
       out += kLetters[at];
     } else if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f) {
-      constexpr std::string_view kHex = "0123456789abcdef";
-      out += "\\x";
-      out += kHex[static_cast<unsigned char>(c) >> 4];
-      out += kHex[static_cast<unsigned char>(c) & 15];
+      out += "\\x" + hex_of({&c, 1});
     } else {
       out += c;
     }

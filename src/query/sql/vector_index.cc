@@ -2,13 +2,13 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cmath>
 #include <span>
 #include <utility>
 #include <vector>
 
 #include "base/letters.h"
+#include "base/strings.h"
 #include "sql/captured_tables.h"
 #include "sql/tokens.h"
 #include "sql/vectors.h"
@@ -18,13 +18,6 @@ namespace {
 
 tl::unexpected<Error> bad_index(const std::string& why) { return fail(Errc::Sql, "vector index: " + why); }
 tl::unexpected<Error> bad_search(const std::string& why) { return fail(Errc::Sql, "vector index(search): " + why); }
-
-template <class Number>
-std::optional<Number> number_of(std::string_view text) {
-  Number number{};
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size() ? std::optional(number) : std::nullopt;
-}
 
 // Whether the option is valid. Those that tune libSQL's approximate search have no effect.
 bool take_option(std::string_view option, VectorIndex& index) {
@@ -36,8 +29,8 @@ bool take_option(std::string_view option, VectorIndex& index) {
   if (name == "type") return abbreviates("diskann");
   if (name == "compress_neighbors")
     return std::ranges::any_of(std::array{"float1bit", "float8", "float16", "floatb16", "float32"}, abbreviates);
-  if (name == "alpha") return number_of<double>(value).has_value();
-  return (name == "search_l" || name == "insert_l" || name == "max_neighbors") && number_of<int>(value) > 0;
+  if (name == "alpha") return to_number<double>(value).has_value();
+  return (name == "search_l" || name == "insert_l" || name == "max_neighbors") && to_number<int>(value) > 0;
 }
 
 // From the first argument to the closing parenthesis.
@@ -52,7 +45,7 @@ Result<> take_arguments(TokenCursor& cursor, VectorIndex& index) {
     const std::optional<std::string> option = cursor.token().starts_with('\'') ? cursor.take_name() : std::nullopt;
     if (!option) return bad_index("all arguments after first must be strings");
     if (option->starts_with(kDimensionsOption))
-      index.dimensions = number_of<std::size_t>(option->substr(kDimensionsOption.size())).value_or(0);
+      index.dimensions = to_number<std::size_t>(option->substr(kDimensionsOption.size())).value_or(0);
     if (index.dimensions != 0) break;
     if (!take_option(*option, index)) return bad_index("invalid vector index parameter '" + *option + "'");
     index.dimensions_begin = cursor.begin();
@@ -256,7 +249,7 @@ Result<std::optional<VectorIndex>> parse_vector_index(std::string_view sql) {
 Result<std::size_t> dimensions_of_type(std::string_view type) {
   TokenCursor cursor(type);
   const bool named = (cursor.take("f32_blob") || cursor.take("float32")) && cursor.take("(");
-  const std::size_t dimensions = named ? number_of<std::size_t>(cursor.take_element()).value_or(0) : 0;
+  const std::size_t dimensions = named ? to_number<std::size_t>(cursor.take_element()).value_or(0) : 0;
   if (dimensions > 0 && dimensions <= kDimensionsMax && cursor.take(")") && cursor.at_end()) return dimensions;
   return bad_index("unexpected vector column type: " + std::string(type) + "; use F32_BLOB(n), with n from 1 to " +
                    std::to_string(kDimensionsMax));
