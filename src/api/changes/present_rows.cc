@@ -3,18 +3,13 @@
 #include <string_view>
 
 #include "sql/captured_tables.h"
+#include "sql/json_values.h"
 #include "sql/statement_facts.h"
 
 namespace rq::changes {
 namespace {
 
 constexpr std::uint64_t kPieceWeight = 1u << 20;  // less than a piece of the journal: it is read row by row
-
-std::string_view text_of(sqlite3_stmt* statement, int column) {
-  const auto* text = reinterpret_cast<const char*>(sqlite3_column_text(statement, column));
-  return text == nullptr ? std::string_view()
-                         : std::string_view(text, static_cast<std::size_t>(sqlite3_column_bytes(statement, column)));
-}
 
 journal::Value value_of(sqlite3_stmt* statement, int column) {
   switch (sqlite3_column_type(statement, column)) {
@@ -23,11 +18,9 @@ journal::Value value_of(sqlite3_stmt* statement, int column) {
     case SQLITE_FLOAT:
       return sqlite3_column_double(statement, column);
     case SQLITE_TEXT:
-      return text_of(statement, column);
-    case SQLITE_BLOB: {
-      const auto* bytes = static_cast<const char*>(sqlite3_column_blob(statement, column));  // before its size
-      return journal::Blob{{bytes, static_cast<std::size_t>(sqlite3_column_bytes(statement, column))}};
-    }
+      return sql::text_of(statement, column);
+    case SQLITE_BLOB:
+      return journal::Blob{sql::bytes_of(statement, column)};
     default:
       return {};
   }
@@ -65,7 +58,7 @@ Result<> PresentRows::find_tables(const TableFilter& wanted) {
                                                      sql::Connection::Reuse::Fresh));
   int code = SQLITE_OK;
   while ((code = tables.step()) == SQLITE_ROW) {
-    const std::string name(text_of(tables.handle(), 0));
+    const std::string name(tables.text(0));
     if (!sql::is_captured_name(connection_->handle(), name) || (wanted && !wanted(name))) continue;
     Source source{.has_row_id = sqlite3_column_int(tables.handle(), 1) == 0};
     RQ_TRY(const std::vector<std::string> columns, sql::stored_columns(*connection_, name));

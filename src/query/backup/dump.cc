@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "base/go_text.h"
+#include "sql/captured_tables.h"
 #include "sql/vector_index.h"
 
 namespace rq::backup {
@@ -17,12 +18,6 @@ void append_doubled(std::string& out, std::string_view text, char quote) {
   for (std::size_t end = 0; (end = text.find(quote)) != std::string_view::npos; text.remove_prefix(end + 1))
     out.append(text.substr(0, end + 1)) += quote;
   out += text;
-}
-
-std::string in_quotes(std::string_view text, char quote) {
-  std::string out(1, quote);
-  append_doubled(out, text, quote);
-  return out + quote;
 }
 
 // The two digits of each byte.
@@ -183,9 +178,9 @@ Result<> Dump::begin_table() {
   const Table& table = tables_[table_];
   if (table.is_virtual) {
     if (!std::exchange(writes_schema_, true)) out_ += "PRAGMA writable_schema=ON;\n";
-    const std::string name = in_quotes(table.name, '\'');
+    const std::string name = sql::text_literal(table.name);
     out_ += "INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)VALUES('table'," + name + "," + name + ",0," +
-            in_quotes(table.sql, '\'') + ");\n";
+            sql::text_literal(table.sql) + ");\n";
     ++table_;
     return {};
   }
@@ -198,10 +193,10 @@ Result<> Dump::begin_table() {
   RQ_TRY(const std::vector<std::string> columns, columns_of(table.name));
   if (columns.empty()) return fail(Errc::Corrupt, "table " + table.name + " has no columns");
   std::string select = "SELECT ";
-  for (const std::string& column : columns) select += (select.size() > 7 ? "," : "") + in_quotes(column, '"');
-  RQ_TRY(rows_, prepare(select + " FROM main." + in_quotes(table.name, '"') + " NOT INDEXED"));
+  for (const std::string& column : columns) select += (select.size() > 7 ? "," : "") + sql::quoted_name(column);
+  RQ_TRY(rows_, prepare(select + " FROM main." + sql::quoted_name(table.name) + " NOT INDEXED"));
   columns_ = static_cast<int>(columns.size());
-  insert_ = "INSERT INTO " + in_quotes(table.name, '"') + " VALUES(";
+  insert_ = "INSERT INTO " + sql::quoted_name(table.name) + " VALUES(";
   return {};
 }
 

@@ -3,7 +3,6 @@
 // creates the shadow tables a second time. The filter turns both forms into that of sqlite3.
 #include "session/dump_filter.h"
 
-#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -54,12 +53,6 @@ std::vector<std::string_view> shadow_suffixes(std::string_view module, std::stri
   if (module == "fts4" && !has_token(statement, "matchinfo", "=")) suffixes.emplace_back("_docsize");
   if (!suffixes.empty() && !has_token(statement, "content", "=")) suffixes.emplace_back("_content");
   return suffixes;
-}
-
-std::string text_literal(std::string_view text) {
-  std::string literal = "'";
-  for (const char c : text) literal.append(c == '\'' ? 2 : 1, c);
-  return literal + "'";
 }
 
 // The last string of an INSERT into sqlite_schema.
@@ -189,8 +182,8 @@ void DumpFilter::note_virtual_table(std::string_view statement, bool declared) {
   } else {
     table.definition = "DROP TABLE main." + sql::quoted_name(name) +
                        "; PRAGMA writable_schema=ON; INSERT INTO main.sqlite_schema VALUES('table'," +
-                       text_literal(name) + "," + text_literal(name) + ",0," +
-                       text_literal("CREATE VIRTUAL TABLE " + std::string(from_name)) + ");";
+                       sql::text_literal(name) + "," + sql::text_literal(name) + ",0," +
+                       sql::text_literal("CREATE VIRTUAL TABLE " + std::string(from_name)) + ");";
   }
   virtual_tables_[key] = std::move(table);
 }

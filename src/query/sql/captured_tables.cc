@@ -46,6 +46,12 @@ bool is_shadow_table(sqlite3* db, const std::string& name, std::size_t length) {
   return rq_is_shadow_table_of(db, owner.c_str(), name.c_str()) != 0;
 }
 
+std::string enclosed(std::string_view text, char quote) {
+  std::string out(1, quote);
+  for (const char c : text) out.append(c == quote ? 2 : 1, c);
+  return out + quote;
+}
+
 }  // namespace
 
 bool is_virtual_table(sqlite3* db, const std::string& name) {
@@ -106,10 +112,7 @@ Result<std::vector<UncapturedTable>> uncaptured_tables(Connection& connection) {
   return tables;
 }
 
-std::string quoted_name(std::string_view name) {
-  std::string out = "\"";
-  for (const char c : name) out.append(c == '"' ? 2 : 1, c);
-  return out + '"';
-}
+std::string quoted_name(std::string_view name) { return enclosed(name, '"'); }
+std::string text_literal(std::string_view text) { return enclosed(text, '\''); }
 
 }  // namespace rq::sql

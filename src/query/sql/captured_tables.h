@@ -34,5 +34,6 @@ struct UncapturedTable {
 Result<std::vector<UncapturedTable>> uncaptured_tables(Connection& connection);  // sorted by name
 
 std::string quoted_name(std::string_view name);
+std::string text_literal(std::string_view text);
 
 }  // namespace rq::sql
