@@ -23,12 +23,6 @@ Result<> remove_tree(const std::string& path) {
   return {};
 }
 
-Result<std::vector<std::string>> list_if_there(io::Disk& disk, const std::string& path) {
-  Result<std::vector<std::string>> names = disk.list(path);
-  if (!names && names.error().code == Errc::NotFound) return std::vector<std::string>();
-  return names;
-}
-
 Result<> write_copy_file(io::Disk& disk, const std::string& dir, const CopyFile& file) {
   JsonTree tree;
   tree["format"] = 1;
@@ -48,7 +42,7 @@ std::uint64_t unix_time(WallTime time) { return static_cast<std::uint64_t>(unix_
 std::string DatabaseDirectory::path_of(catalog::DatabaseId id) const { return parent() + "/" + hex_text(id.value); }
 
 Result<std::vector<catalog::DatabaseId>> DatabaseDirectory::list_ending_in(std::string_view suffix) {
-  RQ_TRY(const std::vector<std::string> names, list_if_there(disk_, parent()));
+  RQ_TRY(const std::vector<std::string> names, io::list_if_present(disk_, parent()));
   std::vector<catalog::DatabaseId> ids;
   for (const std::string& name : names) {
     const std::optional<std::uint64_t> id = to_number<std::uint64_t>(name.substr(0, 16), 16);
@@ -119,7 +113,7 @@ Result<> DatabaseDirectory::remove(catalog::DatabaseId id) {
 
 Result<> DatabaseDirectory::empty_trash(WallTime now, bool disk_is_short) {
   const std::string trash = data_dir_ + "/trash/";
-  RQ_TRY(const std::vector<std::string> names, list_if_there(disk_, trash));
+  RQ_TRY(const std::vector<std::string> names, io::list_if_present(disk_, trash));
   for (const std::string& name : names) {
     const std::optional<TrashEntry> entry = TrashEntry::parse(name);
     if (!entry) continue;

@@ -85,14 +85,8 @@ constexpr std::array kWorkDirectories = {"history-restore", "history-rewind", "h
                                          "history-verify",  "load-trial",     "restore"};
 constexpr std::array kCopyPrefixes = {"before-upgrade-", ledger::kDatabaseFile, "import.", "pre-import", "quarantine-"};
 
-Result<std::vector<std::string>> names_in(io::Disk& disk, const std::string& dir) {
-  Result<std::vector<std::string>> names = disk.list(dir);
-  if (!names && names.error().code == Errc::NotFound) return std::vector<std::string>();
-  return names;
-}
-
 Result<> find_in_directory(io::Disk& disk, const std::string& dir, Leftovers& found) {
-  RQ_TRY(const std::vector<std::string> names, names_in(disk, dir));
+  RQ_TRY(const std::vector<std::string> names, io::list_if_present(disk, dir));
   const ledger::Paths live = ledger::paths_in(dir);
   const std::string prefix = dir + "/", staging = prefix + "staging/";
   for (const std::string& name : names) {
@@ -103,7 +97,7 @@ Result<> find_in_directory(io::Disk& disk, const std::string& dir, Leftovers& fo
     if (path == live.database || path == live.wal || path == live.shm || std::ranges::any_of(kAccountedFor, is_it))
       continue;
     if (std::ranges::count(kWorkDirectories, name) > 0) {
-      RQ_TRY(const std::vector<std::string> files, names_in(disk, path));
+      RQ_TRY(const std::vector<std::string> files, io::list_if_present(disk, path));
       if (!files.empty()) found.temporary.push_back(path);
     } else {
       const bool is_copy = std::ranges::any_of(kCopyPrefixes,
@@ -111,7 +105,7 @@ Result<> find_in_directory(io::Disk& disk, const std::string& dir, Leftovers& fo
       (is_copy ? found.copies : found.unknown).push_back(path);
     }
   }
-  RQ_TRY(const std::vector<std::string> staged, names_in(disk, staging));
+  RQ_TRY(const std::vector<std::string> staged, io::list_if_present(disk, staging));
   for (const std::string& name : staged)
     if (name != "disk-probe" && !name.ends_with(".note"))
       (database::ClientTransfers::keeps(name) ? found.temporary : found.copies).push_back(staging + name);
@@ -121,7 +115,7 @@ Result<> find_in_directory(io::Disk& disk, const std::string& dir, Leftovers& fo
 // In the trash, and under another ID than that of `own`.
 Result<> find_copies_of(io::Disk& disk, const DatabaseInfo& own, const std::string& database, Leftovers& found) {
   const std::string trash = own.node_dir + "/trash/";
-  RQ_TRY(const std::vector<std::string> names, names_in(disk, trash));
+  RQ_TRY(const std::vector<std::string> names, io::list_if_present(disk, trash));
   for (const std::string& name : names)
     if (hosting::may_have_data_of(database, name)) found.copies.push_back(trash + name);
   if (database == kMainDatabase) return {};

@@ -45,4 +45,18 @@ Result<std::string> read_file(Disk& disk, const std::string& path, std::size_t s
   return file->read_at(0, static_cast<std::size_t>(size));
 }
 
+Result<std::vector<std::string>> list_if_present(Disk& disk, const std::string& dir) {
+  Result<std::vector<std::string>> names = disk.list(dir);
+  if (!names && names.error().code == Errc::NotFound) return std::vector<std::string>();
+  return names;
+}
+
+Result<> remove_with_files(Disk& disk, const std::string& dir) {
+  RQ_TRY(const bool there, disk.exists(dir));
+  if (!there) return {};
+  RQ_TRY(const std::vector<std::string> names, disk.list(dir));
+  for (const std::string& name : names) RQ_CHECK(disk.remove(dir + "/" + name));
+  return disk.remove_dir(dir);
+}
+
 }  // namespace rq::io

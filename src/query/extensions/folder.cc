@@ -81,15 +81,6 @@ class Writer final : public FileSink {
   std::size_t files_ = 0;
 };
 
-// With the files in it, and itself.
-Result<> remove_folder(io::Disk& disk, const std::string& folder) {
-  RQ_TRY(const bool there, disk.exists(folder));
-  if (!there) return {};
-  RQ_TRY(const std::vector<std::string> names, disk.list(folder));
-  for (const std::string& name : names) RQ_CHECK(disk.remove(folder + "/" + name));
-  return disk.remove_dir(folder);
-}
-
 Result<std::uint64_t> digest_of(io::Disk& disk, const std::string& path) {
   RQ_TRY(const auto file, disk.open(path, io::OpenMode::ReadOnly));
   Digest digest;
@@ -124,7 +115,7 @@ Result<sql::ExtensionSet> read_set(io::Disk& disk, const std::string& folder) {
 }
 
 Result<sql::ExtensionSet> make_set(io::Disk& disk, const Options& options, const std::string& folder) {
-  RQ_CHECK(remove_folder(disk, folder));
+  RQ_CHECK(io::remove_with_files(disk, folder));
   RQ_CHECK(disk.make_dirs(folder));
   Writer writer(disk, folder);
   for (const std::string& path : options.paths) RQ_CHECK(unpack(path, writer));
@@ -149,11 +140,11 @@ Result<std::map<std::uint64_t, std::string>> earlier_sets(io::Disk& disk, const 
 
 Result<> set_aside(io::Disk& disk, const std::string& data_dir, std::uint32_t id) {
   const std::string folder = folder_in(data_dir), earlier = earlier_in(data_dir);
-  if (id == 0) return remove_folder(disk, folder);
+  if (id == 0) return io::remove_with_files(disk, folder);
   RQ_TRY(const auto sets, earlier_sets(disk, data_dir));
   const std::string suffix = "-" + hex_text(id);
   for (const auto& [number, name] : sets)
-    if (name.ends_with(suffix)) return remove_folder(disk, folder);
+    if (name.ends_with(suffix)) return io::remove_with_files(disk, folder);
   RQ_CHECK(disk.make_dirs(earlier));
   const std::uint64_t number = sets.empty() ? 1 : sets.rbegin()->first + 1;
   RQ_CHECK(disk.rename(folder, earlier + "/" + std::to_string(number) + suffix));
@@ -174,7 +165,7 @@ Result<> prepare(io::Disk& disk, const Options& options) {
     RQ_TRY(before, read_set(disk, folder));
   }
   if (there && before.id == set.id) {
-    RQ_CHECK(remove_folder(disk, fresh));
+    RQ_CHECK(io::remove_with_files(disk, fresh));
   } else {
     if (there) RQ_CHECK(set_aside(disk, options.data_dir, before.id));
     RQ_CHECK(disk.rename(fresh, folder));
@@ -198,7 +189,7 @@ Result<> forget_earlier(io::Disk& disk, const std::string& data_dir, const std::
   while (sets.size() > kEarlierMax) {
     const std::string name = sets.extract(sets.begin()).mapped();
     if (std::ranges::any_of(in_use, [&name](std::uint32_t id) { return name.ends_with("-" + hex_text(id)); })) continue;
-    RQ_CHECK(remove_folder(disk, earlier_in(data_dir) + "/" + name));
+    RQ_CHECK(io::remove_with_files(disk, earlier_in(data_dir) + "/" + name));
   }
   return {};
 }

@@ -156,12 +156,6 @@ Result<> LoadTrial::put_in_place(const raft::MachineSnapshot& held) {
   return ledger::install(disk_, ledger::paths_in(dir_), image, line.position);
 }
 
-Result<> LoadTrial::clear() {
-  RQ_TRY(const bool there, disk_.exists(dir_));
-  if (!there) return {};
-  RQ_TRY(const std::vector<std::string> names, disk_.list(dir_));
-  for (const std::string& name : names) RQ_CHECK(disk_.remove(dir_ + "/" + name));
-  return disk_.remove_dir(dir_);
-}
+Result<> LoadTrial::clear() { return io::remove_with_files(disk_, dir_); }
 
 }  // namespace rq::store
