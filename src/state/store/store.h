@@ -280,8 +280,6 @@ class Store {
   // Called again and again by one thread. After a read error it reads the database's files, as long as `go_on` says so;
   // when a part of them is lost for good the state of another member takes the place of this one.
   void look_after_reads(const std::function<bool()>& go_on);
-  // Errc::NoSpace: an entry that finds no space keeps all others waiting behind it, so it isn't proposed.
-  Result<> room_for_vacuum() const;
   DiskShare* disk_share() const { return disk_share_.get(); }  // null without Options::disk_budget
   void begin_checkpoint() {
     replica_->on_apply_thread([this] { executor_->begin_checkpoint(); });
@@ -390,6 +388,8 @@ class Store {
   void propose_anything(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter,
                         std::function<bool()> withdrawn = nullptr, const std::optional<sql::TableLocks>& scope = {});
   void propose_maintenance(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter);
+  // Errc::NoSpace: an entry that finds no space keeps all others waiting behind it, so it isn't proposed.
+  Result<> room_for_vacuum() const;
   void run_deferred_vacuum(std::shared_ptr<SqlJob> job, command::Outcome&& outcome);
   void propose_alone(const pb::Proposal& proposal);
 
