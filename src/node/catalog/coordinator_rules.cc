@@ -1,7 +1,7 @@
 #include "catalog/coordinator_rules.h"
 
 #include <tuple>
-#include <vector>
+#include <utility>
 
 #include "catalog/placement_rules.h"
 

@@ -1,6 +1,5 @@
 #include "database/follower_reads.h"
 
-#include <algorithm>
 #include <optional>
 #include <utility>
 

@@ -1,7 +1,5 @@
 #include "relay/relay.h"
 
-#include <algorithm>
-
 #include "base/backoff.h"
 #include "base/contain.h"
 #include "cluster/peer_call.h"

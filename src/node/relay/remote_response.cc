@@ -1,6 +1,5 @@
 #include "relay/remote_response.h"
 
-#include <algorithm>
 #include <deque>
 
 #include "base/spill.h"

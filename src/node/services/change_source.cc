@@ -1,7 +1,5 @@
 #include "services/change_source.h"
 
-#include <algorithm>
-
 #include "executor/settings.h"
 #include "store/store.h"
 

@@ -20,9 +20,6 @@ Problem validate(Options& options, const std::vector<std::string>& changed);
 // Raft's timing on its own: 0 becomes the default, then the relations are checked.
 Problem validate_timing(Options& options);
 
-// The first of `changed` whose feature is built later, as "not supported yet: -NAME".
-Problem unsupported(const std::vector<std::string>& changed);
-
 // The items of a flag whose value is a comma-separated list.
 std::vector<std::string> split_list(const std::string& list);
 

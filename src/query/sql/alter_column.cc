@@ -5,7 +5,6 @@
 #include <engine.h>
 
 #include <algorithm>
-#include <memory>
 #include <utility>
 #include <vector>
 

@@ -2,7 +2,6 @@
 
 #include <engine.h>
 
-#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <memory>

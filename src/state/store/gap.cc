@@ -1,6 +1,5 @@
 #include "store/gap.h"
 
-#include <algorithm>
 #include <utility>
 
 namespace rq::store {
