@@ -1,7 +1,6 @@
 // .activity, .cancel, .top, .slow and .slowlog (docs/reference/http.md#activity).
 #include <algorithm>
 
-#include "base/go_text.h"
 #include "base/json_writer.h"
 #include "base/strings.h"
 #include "shell/period.h"
@@ -143,9 +142,8 @@ void Session::run_cancel(const std::string& argument) {
   if (words.size() != 1) return error("please specify one ID to cancel; .activity lists them");
   web::Request request{.method = "POST", .target = "activity/cancel"};
   request.headers.emplace_back("Content-Type", "application/json");
-  request.body = "{\"id\":";
-  append_json_string(request.body, words[0].ends_with(';') ? words[0].substr(0, words[0].size() - 1) : words[0]);
-  request.body += '}';
+  request.body =
+      JsonObject().text("id", words[0].substr(0, words[0].size() - (words[0].ends_with(';') ? 1 : 0))).json();
   if (request_activity(std::move(request))) print("canceled\n");
 }
 

@@ -49,11 +49,9 @@ void Session::back_up_all(const std::string& directory) {
 }
 
 void Session::run_sync(const std::string& argument) {
-  std::string_view text = trimmed(argument);
-  if (text.ends_with(';')) text.remove_suffix(1);
   bool all = false;
   std::string timeout;
-  for (const std::string& word : argument_words(text)) {
+  for (const std::string& word : command_words(argument)) {
     if (word == "--all" || word == "-all")
       all = true;
     else if (timeout.empty() && parse_go_duration(word).value_or(std::chrono::nanoseconds()).count() > 0)

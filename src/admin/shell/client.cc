@@ -118,13 +118,10 @@ Result<web::Response> Client::follow(web::Endpoint to, web::Request request, con
       request.target = location;
       continue;
     }
-    web::Url next;
-    if (auto url = web::parse_url(location))
-      next = *std::move(url);
-    else
-      return fail_without_effect(Errc::Unreachable, "invalid redirect to '" + location + "'");
-    to = std::move(next.to);
-    request.target = std::move(next.target);
+    Result<web::Url> next = web::parse_url(location);
+    if (!next) return fail_without_effect(Errc::Unreachable, "invalid redirect to '" + location + "'");
+    to = std::move(next->to);
+    request.target = std::move(next->target);
   }
   settings_.log("too many redirects from host: '" + first.name() + "'");
   return fail_without_effect(Errc::Unreachable, first.name() + ": too many redirects");
@@ -146,7 +143,7 @@ Result<web::Response> Client::retry_while_busy(const web::Request& request, cons
 
 Result<web::Response> Client::send(web::Request request, Patience patience, const web::BodySink& sink) {
   request.target.insert(0, database_path());
-  return fail_over(std::move(request), patience, sink);
+  return send_to_cluster(std::move(request), patience, sink);
 }
 
 Result<web::Response> Client::send_write(web::Request request, Patience patience) {
@@ -159,10 +156,6 @@ Result<web::Response> Client::send_write(web::Request request, Patience patience
 }
 
 Result<web::Response> Client::send_to_cluster(web::Request request, Patience patience, const web::BodySink& sink) {
-  return fail_over(std::move(request), patience, sink);
-}
-
-Result<web::Response> Client::fail_over(web::Request request, Patience patience, const web::BodySink& sink) {
   request.target = settings_.prefix + request.target;
   WriteEffect earlier = WriteEffect::None;  // of the attempts at other hosts, which this one knows nothing about
   std::string causes;
@@ -183,8 +176,7 @@ Result<web::Response> Client::fail_over(web::Request request, Patience patience,
     }
     Error& error = response.error();
     if (earlier != WriteEffect::None) error.effect = earlier;
-    const bool of_server = error.code == Errc::Unreachable || error.code == Errc::Timeout || error.code == Errc::Closed;
-    if (!of_server || delivered) return response;
+    if (!is_server_gone(error) || delivered) return response;
     if (error.effect != WriteEffect::None && !is_repeatable(request))
       return fail(error.code, error.detail + " (the request may have been executed, so it was not retried)");
     earlier = error.effect;
@@ -231,9 +223,7 @@ bool Client::pause(std::chrono::nanoseconds time) const {
 }
 
 Result<web::Response> Client::ask(const web::Endpoint& host, const std::string& target) {
-  web::Request request;
-  request.target = target;
-  return exchange(host, request, limits_for(Patience::Whole));
+  return exchange(host, {.target = target}, limits_for(Patience::Whole));
 }
 
 Result<web::Response> Client::post_to(const web::Endpoint& host, const std::string& target) {
@@ -241,9 +231,7 @@ Result<web::Response> Client::post_to(const web::Endpoint& host, const std::stri
 }
 
 Result<web::Response> Client::look_at_cluster(const std::string& target, std::chrono::seconds patience) {
-  web::Request request;
-  request.target = settings_.prefix + target;
-  return exchange(current(), request, {.whole = patience, .body_bytes = web::kAnySize});
+  return exchange(current(), {.target = settings_.prefix + target}, {.whole = patience, .body_bytes = web::kAnySize});
 }
 
 }  // namespace rq::shell

@@ -78,7 +78,6 @@ class Client {
   Result<web::Endpoint> endpoint_of(std::string_view url) const;
 
  private:
-  Result<web::Response> fail_over(web::Request request, Patience patience, const web::BodySink& sink);
   Result<web::Response> retry_while_busy(const web::Request& request, const web::Limits& limits,
                                          const web::BodySink& sink);
   Result<web::Response> follow(web::Endpoint to, web::Request request, const web::Limits& limits,

@@ -1,7 +1,6 @@
 #include <algorithm>
 #include <set>
 
-#include "base/go_text.h"
 #include "base/strings.h"
 #include "shell/files.h"
 #include "shell/session.h"
@@ -44,33 +43,21 @@ std::string cluster_problem(const Json& store, const std::set<std::string>& memb
   return store.has("leader") && store["leader"]["addr"].text().empty() ? "no leader" : "";
 }
 
-// Asks the node itself; what it cannot tell stays empty.
-void ask_node(Client& client, const std::set<std::string>& members, NodeState& state) {
+// Asks the node itself; what it cannot tell stays empty. Returns its problem, if any.
+std::string ask_node(Client& client, const std::set<std::string>& members, NodeState& state) {
   const auto endpoint = client.endpoint_of(state.address);
-  if (!endpoint) {
-    state.problem = "no API address";
-    return;
-  }
+  if (!endpoint) return "no API address";
   const auto begin = std::chrono::steady_clock::now();
   const auto response = client.ask(*endpoint, "/" + client.database_path() + "status");
-  if (!response) {
-    state.problem = response.error().text();
-    return;
-  }
+  if (!response) return response.error().text();
   state.latency = milliseconds(std::chrono::steady_clock::now() - begin);
-  if (response->status != 200) {
-    state.problem = response->status_text();
-    return;
-  }
+  if (response->status != 200) return response->status_text();
   const auto status = Json::parse(response->body);
-  if (!status) {
-    state.problem = status.error().text();
-    return;
-  }
+  if (!status) return status.error().text();
   state.applied = number_of((*status)["store"]["raft"]["applied_index"]);
   if (!state.applied) state.applied = number_of((*status)["store"]["db_applied_index"]);
   if (const std::string& version = (*status)["build"]["version"].text(); !version.empty()) state.version = version;
-  state.problem = cluster_problem((*status)["store"], members);
+  return cluster_problem((*status)["store"], members);
 }
 
 }  // namespace
@@ -85,10 +72,8 @@ void Session::run_cluster(const std::string&) {
                     .role = role_of(node),
                     .address = node["api_addr"].text(),
                     .version = node["version"].text()};
-    if (node["reachable"].is(Json::Kind::Boolean) && !node["reachable"].truth())
-      state.problem = "unreachable";
-    else
-      ask_node(client_, members, state);
+    const bool unreachable = node["reachable"].is(Json::Kind::Boolean) && !node["reachable"].truth();
+    state.problem = unreachable ? "unreachable" : ask_node(client_, members, state);
     states.push_back(std::move(state));
   }
   const std::vector<Json> findings = request_findings(client_.database_path() + "findings");

@@ -5,6 +5,7 @@
 
 #include "base/database_name.h"
 #include "base/go_text.h"
+#include "base/json_writer.h"
 #include "base/letters.h"
 #include "base/strings.h"
 #include "config/go_flags.h"
@@ -226,11 +227,7 @@ bool covers_one_database(std::string_view command, std::string_view argument) {
   return std::ranges::count(kCommands, command) > 0;
 }
 
-std::string id_body(const std::string& id) {
-  std::string body = "{\"id\":";
-  append_json_string(body, id);
-  return body + "}";
-}
+std::string id_body(const std::string& id) { return JsonObject().text("id", id).json(); }
 
 }  // namespace
 

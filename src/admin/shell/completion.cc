@@ -8,6 +8,7 @@
 
 #include "base/letters.h"
 #include "shell/statement.h"
+#include "sql/tokens.h"
 
 namespace rq::shell {
 namespace {
@@ -42,11 +43,6 @@ void add_keywords(std::set<std::string>& out, std::string_view typed) {
     std::string word(name, static_cast<std::size_t>(size));
     if (begins_with_any_case(word, typed)) out.insert(small ? lower_case(word) : word);
   }
-}
-
-bool is_word_byte(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '$' ||
-         static_cast<unsigned char>(c) >= 0x80;
 }
 
 std::string unquoted(std::string_view name) {
@@ -117,7 +113,7 @@ Completion complete(std::string_view text, const CompletionSources& sources) {
   if (text.starts_with('.')) return complete_command(text, sources);
   Completion result;
   result.begin = text.size();
-  while (result.begin > 0 && is_word_byte(text[result.begin - 1])) --result.begin;
+  while (result.begin > 0 && sql::is_name(text[result.begin - 1])) --result.begin;
   const std::string_view typed = text.substr(result.begin);
   const Tokens tokens = tokenize(text.substr(0, result.begin));
   if (tokens.open_comment || (!tokens.list.empty() && !tokens.list.back().closed)) return result;
@@ -158,11 +154,8 @@ Completion complete(std::string_view text, const CompletionSources& sources) {
 std::string common_prefix(const std::vector<std::string>& candidates) {
   if (candidates.empty()) return {};
   std::string prefix = candidates.front();
-  for (const std::string& candidate : candidates) {
-    std::size_t same = 0;
-    while (same < prefix.size() && same < candidate.size() && prefix[same] == candidate[same]) ++same;
-    prefix.resize(same);
-  }
+  for (const std::string& candidate : candidates)
+    prefix.erase(std::ranges::mismatch(prefix, candidate).in1, prefix.end());
   while (!prefix.empty() && prefix.size() < candidates.front().size() &&
          (static_cast<unsigned char>(candidates.front()[prefix.size()]) & 0xC0U) == 0x80U)
     prefix.pop_back();

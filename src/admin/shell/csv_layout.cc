@@ -67,9 +67,7 @@ Shape shape_of(std::string_view text, bool is_all, char separator, char line_end
   if (rows.empty()) return shape;
   std::map<std::size_t, std::size_t> counts;
   for (const auto& [line, width] : rows) ++counts[width];
-  shape.width = std::max_element(counts.begin(), counts.end(), [](const auto& a, const auto& b) {
-                  return a.second < b.second;
-                })->first;
+  shape.width = std::ranges::max_element(counts, {}, [](const auto& one) { return one.second; })->first;
   const auto first = std::find_if(rows.begin(), rows.end(), [&](const auto& row) { return row.second == shape.width; });
   shape.leading = static_cast<std::size_t>(first - rows.begin());
   shape.first_line = rows[0].first;
@@ -130,8 +128,8 @@ Result<CsvLayout> find_layout(std::string_view head, bool is_all, const CsvQuest
     return fail(Errc::BadRequest, "ambiguous column separator: it could be " + shown(best.separator) + " or " +
                                       shown(fits[1].separator) + ". Specify it with --sep");
   if (best.leading > 0) {
-    std::string message = "line " + std::to_string(best.first_line) + " has " + std::to_string(best.first_width) +
-                          (best.first_width == 1 ? " field" : " fields") + ", but the rows starting at line " +
+    std::string message = "line " + std::to_string(best.first_line) + " has " +
+                          counted_text(best.first_width, "field") + ", but the rows starting at line " +
                           std::to_string(best.second_line) + " have " + std::to_string(best.width) +
                           ". If a title precedes the header, skip it with --skip " +
                           std::to_string(question.skip + best.leading);
@@ -171,8 +169,7 @@ Result<bool> CsvRows::take(std::vector<std::string>& row, std::uint64_t line) {
   const std::string where = "line " + std::to_string(line);
   if (row.size() == 1 && width_ + unnamed_ > 1 && trimmed(row[0]).empty()) return false;
   if (row.size() != width_ + unnamed_)
-    return fail(Errc::BadRequest, where + " has " + std::to_string(row.size()) +
-                                      (row.size() == 1 ? " field" : " fields") + ", expected " +
+    return fail(Errc::BadRequest, where + " has " + counted_text(row.size(), "field") + ", expected " +
                                       std::to_string(width_ + unnamed_));
   for (std::size_t i = width_; i < row.size(); ++i)
     if (!row[i].empty())

@@ -20,12 +20,6 @@ constexpr std::string_view kNoSupport =
 // It requires no permission: a 401 also shows that the database exists.
 web::Request probe_of(const std::string& name) { return {.method = "GET", .target = "d/" + name + "/readyz?noleader"}; }
 
-Json joined_ids(const Json& ids) {
-  std::string text;
-  for (const Json& id : ids.elements()) text.append(text.empty() ? "" : ",").append(id.text());
-  return Json::string(text);
-}
-
 std::vector<std::string> names_in(const web::Response& list) {
   std::vector<std::string> names;
   for (const Json& entry : Json::parse(list.body).value_or(Json()).take("databases"))
@@ -35,9 +29,8 @@ std::vector<std::string> names_in(const web::Response& list) {
 
 // A refused request would be a denial in the audit log. Without a description of the user, it is worth trying.
 bool may_list_databases(const Json& user) {
-  const auto is_status = [](const Json& permission) { return permission.text() == "status"; };
   return !user.has("manages") || !user["manages"].elements().empty() ||
-         std::ranges::any_of(user["permissions"].elements(), is_status);
+         std::ranges::count(texts_of(user["permissions"]), "status") > 0;
 }
 
 }  // namespace
@@ -199,8 +192,8 @@ void Session::run_databases(const std::string& argument) {
     }
     if (state == "ready" && entry["restoring"].truth()) state = "restoring";
     if (state == "ready" && entry["moving"].truth()) state = "moving";
-    rows.values.push_back({entry["name"], Json::string(state), entry["leader"], joined_ids(entry["nodes"]),
-                           entry["bytes"], entry["max_bytes"]});
+    rows.values.push_back({entry["name"], Json::string(state), entry["leader"],
+                           Json::string(joined(texts_of(entry["nodes"]), ",")), entry["bytes"], entry["max_bytes"]});
   }
   show_rows(rows);
   note_findings(findings);

@@ -1,6 +1,5 @@
 #include "shell/database_file.h"
 
-#include <cerrno>
 #include <cstdint>
 #include <filesystem>
 #include <string_view>

@@ -1,5 +1,6 @@
 #include "shell/database_options.h"
 
+#include <algorithm>
 #include <array>
 #include <charconv>
 #include <cstdint>
@@ -7,7 +8,7 @@
 #include <string_view>
 #include <utility>
 
-#include "base/go_text.h"
+#include "base/json_writer.h"
 #include "base/letters.h"
 #include "base/strings.h"
 
@@ -54,14 +55,14 @@ Result<std::string> count_json(std::string_view text) {
 }
 
 Result<std::string> nodes_json(std::string_view text) {
-  std::string out = "[";
+  JsonArray out;
   for (std::size_t begin = 0; begin <= text.size();) {
     const std::string_view id = text.substr(begin, text.find(',', begin) - begin);
     if (id.empty()) return fail(Errc::BadRequest, "--nodes requires node IDs separated by commas, such as n1,n2,n3");
-    append_json_string(out += begin == 0 ? "" : ",", id);
+    out.raw(json_string(id));
     begin += id.size() + 1;
   }
-  return out + "]";
+  return out.json();
 }
 
 Result<std::string> switch_json(std::string_view text) {
@@ -78,12 +79,6 @@ constexpr std::array<Option, 4> kOptions = {{{"--max-bytes", "max_bytes", &size_
                                              {"--nodes", "nodes", &nodes_json},
                                              {"--foreign-keys", "foreign_keys", &switch_json}}};
 
-const Option* find_option(std::string_view name) {
-  for (const Option& option : kOptions)
-    if (option.name == name) return &option;
-  return nullptr;
-}
-
 }  // namespace
 
 Result<std::string> database_options_json(std::span<const std::string> words) {
@@ -91,8 +86,8 @@ Result<std::string> database_options_json(std::span<const std::string> words) {
   for (std::size_t i = 0; i < words.size(); ++i) {
     const std::string_view word = words[i];
     const std::size_t equals = word.find('=');
-    const Option* const option = find_option(word.substr(0, equals));
-    if (option == nullptr)
+    const Option* const option = std::ranges::find(kOptions, word.substr(0, equals), &Option::name);
+    if (option == kOptions.end())
       return fail(Errc::BadRequest,
                   "unknown option '" + words[i] + "' (options: --max-bytes, --replicas, --nodes, --foreign-keys)");
     std::string_view value;
@@ -102,12 +97,9 @@ Result<std::string> database_options_json(std::span<const std::string> words) {
       value = words[i];
     RQ_TRY(fields[option->field], option->json(value));
   }
-  std::string out = "{";
-  for (const auto& [field, json] : fields) {
-    append_json_string(out += out.size() > 1 ? "," : "", field);
-    out.append(":").append(json);
-  }
-  return out + "}";
+  JsonObject out;
+  for (const auto& [field, json] : fields) out.raw(field, json);
+  return out.json();
 }
 
 }  // namespace rq::shell

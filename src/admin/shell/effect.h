@@ -18,6 +18,10 @@ std::optional<WriteEffect> stated_effect(const web::Response& response);
 // follows from the status, and for status 200 from `error`.
 WriteEffect effect_of(const web::Response& response, std::string_view error = {});
 
+inline bool is_server_gone(const Error& error) {
+  return error.code == Errc::Unreachable || error.code == Errc::Timeout || error.code == Errc::Closed;
+}
+
 // The error of a request that cannot have committed anything, such as a query or a part of an open transaction.
 Error as_harmless(Error error);
 

@@ -4,7 +4,8 @@
 #include <array>
 
 #include "base/hex.h"
-#include "shell/importer.h"
+#include "shell/csv_value.h"
+#include "sql/captured_tables.h"
 #include "sql/module_declaration.h"
 
 namespace rq::shell {
@@ -14,9 +15,7 @@ constexpr std::array<std::string_view, 5> kModulesWithoutData = {"dbstat", "fts3
                                                                  "sqlite_dbpage"};
 
 std::string column_count(std::string_view table) {
-  std::string literal;
-  for (const char c : table) literal.append(c == '\'' ? 2 : 1, c);
-  return "(SELECT count(*) FROM pragma_table_info('" + literal + "'))";
+  return "(SELECT count(*) FROM pragma_table_info(" + in_quotes(table, '\'') + "))";
 }
 
 // A node has a header of 4 bytes, of which the last is the number of its cells (at most 51). A cell has a rowid of 8
@@ -27,7 +26,7 @@ std::string rtree_cleanup(const std::string& name, const std::string& coordinate
   const std::string cells = "instr(x'" + hex_of(counts) + "', substr(data, 4, 1))";
   const std::string used = "(4 + " + cells + " * (8 + 4 * (" + coordinates + ")))";
   const std::string cleared = "unhex(hex(substr(data, 1, " + used + ")) || hex(zeroblob(length(data) - " + used + ")))";
-  return "UPDATE " + quoted_name(name + "_node") + " SET data = " + cleared + " WHERE data != " + cleared;
+  return "UPDATE " + sql::quoted_name(name + "_node") + " SET data = " + cleared + " WHERE data != " + cleared;
 }
 
 // Looks for a word that the index has in more rows than after a rebuild.
@@ -47,7 +46,7 @@ std::vector<std::string> excess_words(const std::string& table, const std::strin
 
 // Without content of its own, a rebuild could add rows that the application has left out of the index.
 TableErasure full_text_erasure(const std::string& name, std::map<std::string, std::string> options, bool is_fts5) {
-  const std::string table = quoted_name(name), into = "INSERT INTO " + table + "(" + table;
+  const std::string table = sql::quoted_name(name), into = "INSERT INTO " + table + "(" + table;
   const std::string rebuild = into + ") VALUES('rebuild')", optimize = into + ") VALUES('optimize')";
   if (!options.contains("content")) return {.cleanup = rebuild};
   if (options["contentless_delete"] == "1") return {.cleanup = optimize};
@@ -67,7 +66,7 @@ TableErasure plan_erasure(const std::string& name, std::string_view declaration)
   // Only another SQLite writes or reads the samples in sqlite_stat2 to 4. A rename leaves the old name in sqlite_stat1.
   if (name == "sqlite_stat1")
     return {.cleanup = "DELETE FROM sqlite_stat1 WHERE tbl COLLATE NOCASE NOT IN (SELECT name FROM sqlite_schema)"};
-  if (name.starts_with("sqlite_stat")) return {.cleanup = "DELETE FROM " + quoted_name(name)};
+  if (name.starts_with("sqlite_stat")) return {.cleanup = "DELETE FROM " + sql::quoted_name(name)};
   const auto [module, options] = sql::parse_module_declaration(declaration);
   if (module == "fts3" || module == "fts4" || module == "fts5")
     return full_text_erasure(name, options, module == "fts5");

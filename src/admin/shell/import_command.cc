@@ -16,6 +16,7 @@
 #include "shell/session.h"
 #include "shell/statement.h"
 #include "shell/value_check.h"
+#include "sql/captured_tables.h"
 
 namespace rq::shell {
 namespace {
@@ -69,12 +70,6 @@ Result<ImportOptions> import_options(const std::string& argument) {
   if (options.file.empty() || options.table.empty())
     return fail(Errc::BadRequest, "please specify a CSV file and a table: .import FILE TABLE");
   return options;
-}
-
-std::string quoted_text(std::string_view text) {
-  std::string out = "'";
-  for (const char c : text) out.append(c == '\'' ? 2 : 1, c);
-  return out + "'";
 }
 
 bool has_column(const std::vector<std::string>& columns, std::string_view name) {
@@ -202,7 +197,7 @@ void Session::CsvImport::look_at_tables() {
       types_ = session_.schema_.types[name];
     }
     if (equal_but_case(name.substr(0, beside.size()), beside))
-      session_.note("the table " + quoted_name(name) +
+      session_.note("the table " + sql::quoted_name(name) +
                     " belongs to another import that is running or was interrupted. Drop it if no import is running");
   }
   target_.exists = !existing_.empty();
@@ -270,7 +265,8 @@ Result<> Session::CsvImport::take_header(const std::string& place) {
 Result<> Session::CsvImport::take_exact_header(const std::string& place) {
   std::vector<std::string> generated;
   if (target_.exists && row_.size() > 1) {
-    const std::string sql = "SELECT name FROM pragma_table_xinfo(" + quoted_text(options_.table) + ") WHERE hidden > 1";
+    const std::string sql = "SELECT name FROM pragma_table_xinfo(" + in_quotes(options_.table, '\'') +
+                            ") WHERE hidden > 1";
     RQ_TRY(const Json result, session_.own_query(sql, "db/query?level=weak&q=" + query_escaped(sql)));
     for (const Json& row : result["values"].elements())
       for (const Json& name : row.elements()) generated.push_back(name.text());
@@ -334,7 +330,7 @@ std::vector<TableColumn> Session::CsvImport::columns_of_fields() const {
 // SQLite's message names no column. An INSERT causes it only with a rowid that is not an integer.
 Error Session::CsvImport::with_column(Error problem) const {
   if (!problem.text().ends_with("datatype mismatch")) return problem;
-  const std::string table = quoted_text(options_.table);
+  const std::string table = in_quotes(options_.table, '\'');
   const std::string sql = "SELECT name FROM pragma_table_info(" + table +
                           ") WHERE pk AND 'pk' NOT IN (SELECT origin FROM pragma_index_list(" + table + "))";
   const Result<Json> result = session_.own_query(sql, "db/query?level=weak&q=" + query_escaped(sql));

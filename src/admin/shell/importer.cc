@@ -3,6 +3,9 @@
 #include <algorithm>
 
 #include "base/go_text.h"
+#include "base/json_writer.h"
+#include "base/letters.h"
+#include "sql/captured_tables.h"
 
 namespace rq::shell {
 namespace {
@@ -15,7 +18,7 @@ constexpr std::uint64_t kRowsTried = 200'000;  // to find the row that is refuse
 std::string name_list(const std::vector<std::string>& names, std::string_view suffix) {
   std::string out = "(";
   for (std::size_t i = 0; i < names.size(); ++i)
-    out.append(i > 0 ? "," : "").append(quoted_name(names[i])).append(suffix);
+    out.append(i > 0 ? "," : "").append(sql::quoted_name(names[i])).append(suffix);
   return out + ")";
 }
 
@@ -29,11 +32,7 @@ std::vector<std::string> numbered(std::size_t count) {
 // A name of the row's number that no column has.
 std::string number_column(const std::vector<std::string>& columns) {
   for (const std::string_view name : {"rowid", "_rowid_"})
-    if (std::none_of(columns.begin(), columns.end(), [&](const std::string& column) {
-          return std::equal(column.begin(), column.end(), name.begin(), name.end(),
-                            [](char a, char b) { return (a >= 'A' && a <= 'Z' ? a + 32 : a) == b; });
-        }))
-      return std::string(name);
+    if (std::ranges::count(columns, name, lower_case) == 0) return std::string(name);
   return "oid";
 }
 
@@ -53,22 +52,10 @@ void append_byte_array(std::string& out, std::string_view bytes) {
   out += ']';
 }
 
-std::string json(std::string_view text) {
-  std::string out;
-  append_json_string(out, text);
-  return out;
-}
-
 }  // namespace
 
-std::string quoted_name(std::string_view name) {
-  std::string out = "\"";
-  for (const char c : name) out.append(c == '"' ? 2 : 1, c);
-  return out + "\"";
-}
-
 Importer::Importer(Target target, std::string id, Send send)
-    : target_(std::move(target)), beside_(quoted_name(table_beside(target_.table, id))),
+    : target_(std::move(target)), beside_(sql::quoted_name(table_beside(target_.table, id))),
       beside_columns_(target_.exists ? numbered(target_.width) : target_.columns),
       number_(number_column(beside_columns_)), send_(std::move(send)) {}
 
@@ -114,14 +101,14 @@ Result<> Importer::add(const std::vector<CsvValue>& fields, std::uint64_t line) 
 }
 
 std::string Importer::insert(const Batch& batch, std::size_t from, std::size_t count) const {
-  std::string sql = "INSERT INTO " + quoted_name(target_.table) +
+  std::string sql = "INSERT INTO " + sql::quoted_name(target_.table) +
                     (target_.columns.empty() ? "" : name_list(target_.columns, "")) + " VALUES",
               parameters;
   for (std::size_t i = from; i < from + count; ++i) {
     sql.append(i > from ? ",(" : "(").append(batch.rows[i].values) += ')';
     parameters += batch.rows[i].parameters;
   }
-  return "[" + json(sql) + parameters + "]";
+  return "[" + json_string(sql) + parameters + "]";
 }
 
 // Each row has its number: a piece that comes twice is there once.
@@ -136,7 +123,7 @@ std::string Importer::insert_aside(const Batch& batch) const {
     parameters += row.parameters;
     ++number;
   }
-  return "[" + json(sql) + parameters + "]";
+  return "[" + json_string(sql) + parameters + "]";
 }
 
 Result<> Importer::send_aside() {
@@ -145,8 +132,7 @@ Result<> Importer::send_aside() {
     return wrong ? Result<>(fail(Errc::Sql, wrong.text)) : Result<>();
   };
   if (!std::exchange(aside_, true))
-    RQ_CHECK(must(
-        json("CREATE TABLE IF NOT EXISTS " + beside_ + name_list(beside_columns_, column_type()))));
+    RQ_CHECK(must(json_string("CREATE TABLE IF NOT EXISTS " + beside_ + name_list(beside_columns_, column_type()))));
   for (const Batch& batch : waiting_) {
     RQ_CHECK(must(insert_aside(batch)));
     pieces_.push_back({batch.first, batch.rows[0].line});
@@ -164,8 +150,8 @@ Result<> Importer::finish() {
 
 Result<> Importer::finish_at_once() {
   const std::string create = target_.exists ? ""
-                                            : json("CREATE TABLE " + quoted_name(target_.table) +
-                                                   name_list(target_.columns, column_type())) +
+                                            : json_string("CREATE TABLE " + sql::quoted_name(target_.table) +
+                                                          name_list(target_.columns, column_type())) +
                                                   ",";
   const std::size_t before = create.empty() ? 0 : 1;
   const auto run = [&](std::optional<std::size_t> row_by_row) {
@@ -176,7 +162,7 @@ Result<> Importer::finish_at_once() {
       for (std::size_t from = 0; from < batch.rows.size(); from += step) body += insert(batch, from, step) + ",";
     }
     // A search must store nothing, even if the error does not recur. The staging table does not exist, so this fails.
-    if (row_by_row) body += json("DELETE FROM " + beside_) + ",";
+    if (row_by_row) body += json_string("DELETE FROM " + beside_) + ",";
     if (!body.empty()) body.pop_back();
     auto answer = send_({.body = std::move(body)});
     fate_is_unknown_ = !answer && !row_by_row && answer.error().effect != WriteEffect::None;
@@ -199,15 +185,17 @@ Result<> Importer::finish_at_once() {
 std::string Importer::move(std::uint64_t rows) const {
   std::string columns = name_list(beside_columns_, "");
   columns = columns.substr(1, columns.size() - 2);
-  const std::string into = quoted_name(target_.table) + (target_.columns.empty() ? "" : name_list(target_.columns, ""));
+  const std::string into = sql::quoted_name(target_.table) +
+                           (target_.columns.empty() ? "" : name_list(target_.columns, ""));
   return "INSERT INTO " + into + " SELECT " + columns + " FROM " + beside_ + " WHERE " + number_ +
          "<=" + std::to_string(rows) + " ORDER BY " + number_;
 }
 
 Result<> Importer::finish_aside() {
   const std::string drop = "DROP TABLE " + beside_;
-  const std::string last = target_.exists ? json(move(rows_)) + "," + json(drop)
-                                          : json("ALTER TABLE " + beside_ + " RENAME TO " + quoted_name(target_.table));
+  const std::string last = target_.exists ? json_string(move(rows_)) + "," + json_string(drop)
+                                          : json_string("ALTER TABLE " + beside_ + " RENAME TO " +
+                                                        sql::quoted_name(target_.table));
   const Result<AnswerError> answer = send_({.body = last, .patient = true});
   if (answer && !*answer) {
     aside_ = false;
@@ -216,7 +204,7 @@ Result<> Importer::finish_aside() {
   if (answer) return fail(Errc::Sql, place_of_problem() + answer->text);
   if (answer.error().effect == WriteEffect::None) return fail(answer.error());
   // Nobody knows whether it was done; the table beside does.
-  const Result<AnswerError> dropped = send_({.body = json(drop)});
+  const Result<AnswerError> dropped = send_({.body = json_string(drop)});
   if (!dropped) {
     fate_is_unknown_ = true;
     aside_ = false;
@@ -233,7 +221,7 @@ std::string Importer::place_of_problem() {
   const auto fits = [&](std::size_t pieces) {
     const std::uint64_t rows = pieces < pieces_.size() ? pieces_[pieces].first : rows_;
     const std::string fails = "INSERT INTO " + beside_ + "(" + number_ + ") VALUES('none')";
-    const auto answer = send_({.body = json(move(rows)) + "," + json(fails), .patient = true});
+    const auto answer = send_({.body = json_string(move(rows)) + "," + json_string(fails), .patient = true});
     return answer && answer->results > 0;
   };
   std::size_t good = 0, bad = 1;
@@ -252,7 +240,8 @@ std::string Importer::place_of_problem() {
 
 Result<> Importer::give_up() {
   if (!std::exchange(aside_, false)) return {};
-  const Result<AnswerError> dropped = send_({.body = json("DROP TABLE IF EXISTS " + beside_), .repeatable = true});
+  const Result<AnswerError> dropped = send_(
+      {.body = json_string("DROP TABLE IF EXISTS " + beside_), .repeatable = true});
   if (dropped && !*dropped) return {};
   const std::string why = dropped ? dropped->text : dropped.error().text();
   return fail(Errc::Sql, "the rows sent so far are in the staging table " + beside_ + ", which could not be dropped (" +

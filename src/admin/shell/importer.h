@@ -92,6 +92,4 @@ class Importer {
   bool fate_is_unknown_ = false;
 };
 
-std::string quoted_name(std::string_view name);
-
 }  // namespace rq::shell

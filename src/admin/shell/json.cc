@@ -3,6 +3,8 @@
 #include <rapidjson/error/en.h>
 #include <rapidjson/reader.h>
 
+#include <algorithm>
+
 namespace rq::shell {
 
 // RapidJSON's events made into a tree. Depth is bounded by RapidJSON's iterative parser and this stack, not by
@@ -137,9 +139,7 @@ std::vector<Json> Json::take(std::string_view name) {
 }
 
 bool Json::has(std::string_view name) const {
-  for (const Member& member : members_)
-    if (member.first == name) return true;
-  return false;
+  return std::ranges::find(members_, name, &Member::first) != members_.end();
 }
 
 }  // namespace rq::shell

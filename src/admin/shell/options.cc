@@ -1,6 +1,7 @@
 #include "shell/options.h"
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <functional>
 
@@ -44,15 +45,10 @@ Setter text(std::string& out) {
 
 Setter boolean(bool& out) {
   return [&out](const std::string& value) -> std::string {
-    constexpr std::string_view kTrue = " 1 t T true TRUE True ", kFalse = " 0 f F false FALSE False ";
-    const std::string word = " " + value + " ";
-    if (value.empty() || value.find(' ') != std::string::npos) return "`" + value + "' couldn't converted to a bool";
-    if (kTrue.find(word) != std::string_view::npos)
-      out = true;
-    else if (kFalse.find(word) != std::string_view::npos)
-      out = false;
-    else
-      return "`" + value + "' couldn't converted to a bool";
+    constexpr std::array kTrue{"1", "t", "T", "true", "TRUE", "True"}, kFalse{"0", "f", "F", "false", "FALSE", "False"};
+    const bool is_true = std::ranges::count(kTrue, value) > 0;
+    if (!is_true && std::ranges::count(kFalse, value) == 0) return "`" + value + "' couldn't converted to a bool";
+    out = is_true;
     return {};
   };
 }
@@ -356,19 +352,15 @@ std::string proxy_url(bool tls, std::string_view host, std::uint16_t port,
   if (host == "localhost" || host.starts_with("127.") || host == "::1") return {};
   std::string url = tls ? either("HTTPS_PROXY", "https_proxy") : either("HTTP_PROXY", "http_proxy");
   if (url.empty()) return {};
-  std::string list = either("NO_PROXY", "no_proxy");
-  std::size_t begin = 0;
-  while (begin <= list.size()) {
-    std::string entry = list.substr(begin, list.find(',', begin) - begin);
-    begin += entry.size() + 1;
-    entry = std::string(trimmed(entry, " "));
-    if (entry.empty()) continue;
+  const std::string list = either("NO_PROXY", "no_proxy");
+  for (std::string_view entry : list_items(list, " ")) {
     if (entry == "*") return {};
     if (const std::string own_port = ":" + std::to_string(port); entry.ends_with(own_port))
-      entry.resize(entry.size() - own_port.size());
-    if (entry.starts_with("*.")) entry.erase(0, 1);
+      entry.remove_suffix(own_port.size());
+    if (entry.starts_with("*.")) entry.remove_prefix(1);
     // ".example.com" means what is below it, "example.com" itself too.
-    if (host == entry || (entry.starts_with('.') ? host.ends_with(entry) : host.ends_with("." + entry))) return {};
+    if (host == entry || (entry.starts_with('.') ? host.ends_with(entry) : host.ends_with("." + std::string(entry))))
+      return {};
   }
   return url;
 }

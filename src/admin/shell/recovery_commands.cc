@@ -82,9 +82,7 @@ void Session::run_history(const std::string& argument) {
 }
 
 void Session::run_rebuild(const std::string& argument) {
-  std::string_view text = trimmed(argument);
-  if (text.ends_with(';')) text.remove_suffix(1);
-  const Result<std::string> target = rebuild_target(argument_words(text));
+  const Result<std::string> target = rebuild_target(command_words(argument));
   if (!target) return error(target.error());
   const Result<web::Response> response = client_.send_once({.method = "POST", .target = *target});
   schema_read_ = {};
@@ -102,9 +100,7 @@ void Session::run_rebuild(const std::string& argument) {
 }
 
 void Session::run_rewind(const std::string& argument) {
-  std::string_view text = trimmed(argument);
-  if (text.ends_with(';')) text.remove_suffix(1);
-  Result<Rewind> rewind = Rewind::parse(argument_words(text));
+  Result<Rewind> rewind = Rewind::parse(command_words(argument));
   if (!rewind) return error(rewind.error());
   if (refused_in_transaction(".rewind")) return;
 

@@ -8,7 +8,9 @@
 #include <utility>
 
 #include "base/go_text.h"
+#include "base/strings.h"
 #include "shell/client.h"
+#include "shell/user_text.h"
 
 namespace rq::shell {
 namespace {
@@ -108,9 +110,9 @@ Result<std::string> rebuild_target(const std::vector<std::string>& words) {
 }
 
 std::string rebuild_text(const Json& response) {
-  std::string text = "Rebuilt the cluster with " + response["rebuilt"].text() + ".\n", names;
+  std::string text = "Rebuilt the cluster with " + response["rebuilt"].text() + ".\n";
   if (response["users"].truth()) text += "Restored the newest users.\n";
-  for (const Json& name : response["databases"].elements()) names += (names.empty() ? "" : ", ") + name.text();
+  const std::string names = joined(texts_of(response["databases"]));
   if (!names.empty()) text += "These databases are being restored, and .ready succeeds after that: " + names + "\n";
   return text;
 }

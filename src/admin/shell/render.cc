@@ -79,16 +79,10 @@ std::string column_text(const Rows& rows, const Cells& cells) {
 
 // When Go's encoding/csv quotes a field.
 std::string csv_field(const std::string& field) {
-  const bool lead = !field.empty() &&
-                    (field[0] == ' ' || field[0] == '\t' || field[0] == '\n' || field[0] == '\v' || field[0] == '\f' ||
-                     field[0] == '\r' || field.starts_with("\xC2\x85") || field.starts_with("\xC2\xA0"));
+  const bool lead = field.find_first_of(" \t\n\v\f\r") == 0 || field.starts_with("\xC2\x85") ||
+                    field.starts_with("\xC2\xA0");
   if (!lead && field != "\\." && field.find_first_of(",\"\r\n") == std::string::npos) return field;
-  std::string out = "\"";
-  for (const char c : field) {
-    if (c == '"') out += '"';
-    out += c;
-  }
-  return out + "\"";
+  return in_quotes(field, '"');
 }
 
 std::string separated_text(const Rows& rows, const Cells& cells, bool headers, char separator, bool quoted) {
@@ -299,40 +293,27 @@ std::string html_text(const Rows& rows, const Cells& cells) {
   return out + "</table>\n";
 }
 
-std::string doubled(std::string_view text, char quote) {
-  std::string out(1, quote);
-  for (const char c : text) out.append(c == quote ? 2 : 1, c);
-  return out + quote;
-}
-
-std::string hex_literal(std::string_view bytes) { return "x'" + hex_of(bytes) + "'"; }
-
 std::string sql_literal(const Json& value) {
   switch (value.kind()) {
     case Json::Kind::Null:
       return "NULL";
-    case Json::Kind::Boolean:
-      return value.truth() ? "1" : "0";
     case Json::Kind::Number:
       return value.text();
     case Json::Kind::String:
-      if (value.text().find('\0') != std::string::npos) return "CAST(" + hex_literal(value.text()) + " AS TEXT)";
-      return doubled(value.text(), '\'');
-    case Json::Kind::Array: {
-      std::string bytes;
-      for (const Json& element : value.elements()) bytes += static_cast<char>(std::stoi(element.text()));
-      return hex_literal(bytes);
-    }
+      if (value.text().find('\0') != std::string::npos) return "CAST(x'" + hex_of(value.text()) + "' AS TEXT)";
+      return in_quotes(value.text(), '\'');
+    case Json::Kind::Boolean:
+    case Json::Kind::Array:
     case Json::Kind::Object:  // an exact BLOB
-      return hex_literal(decode_base64(value["blob"].text()).value_or(""));
+      return exact_csv_field(value);
   }
   return "NULL";
 }
 
 std::string insert_text(const Rows& rows, const std::string& table) {
-  std::string head = "INSERT INTO " + doubled(table, '"') + "(";
+  std::string head = "INSERT INTO " + in_quotes(table, '"') + "(";
   for (std::size_t i = 0; i < rows.columns.size(); ++i)
-    head.append(i > 0 ? "," : "").append(doubled(rows.columns[i], '"'));
+    head.append(i > 0 ? "," : "").append(in_quotes(rows.columns[i], '"'));
   head += ") VALUES(";
   std::string out;
   for (const auto& row : rows.values) {

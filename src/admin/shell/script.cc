@@ -22,8 +22,6 @@ namespace {
 constexpr std::size_t kLongTransaction = 20;  // lines
 constexpr std::chrono::milliseconds kPipePatience{1000};
 
-bool is_empty(std::string_view line) { return line.find_first_not_of(" \t\r\n\v\f") == std::string_view::npos; }
-
 // With a mark while a transaction is open (*), or lost and not ended (!). Programs wait for what rqlite v10 prints.
 std::string prompt_of(const Session& session) {
   const bool marked = session.style() != Style::Piped;
@@ -181,7 +179,7 @@ class Typed {
   void add(const std::string& line, bool pasted, History& history, LineEditor& editor) {
     const bool strict = session_.requires_semicolons() && !is_blank_sql(text_);
     if (!text_.empty() && !strict && begins_statement(line) && !is_incomplete(text_)) run(history, editor);
-    if (session_.abandons_input() || (text_.empty() && is_empty(line))) return;
+    if (session_.abandons_input() || (text_.empty() && trimmed(line).empty())) return;
     if (text_.empty() && is_one_line_command(session_, line)) {
       text_ = line;
       return run(history, editor);
@@ -252,7 +250,7 @@ void run_lines(Session& session, TextInput& input, bool prompts) {
     if (prompts && text.empty()) session.prompt(prompt_of(session));
     const std::optional<TextInput::Line> line = take_line(session, lines, input);
     if (!line) break;
-    if (text.empty() && is_empty(line->text)) continue;
+    if (text.empty() && trimmed(line->text).empty()) continue;
     text += std::exchange(end, line->end);
     text += line->text;
     if (awaits_next_line(session, text, lines)) continue;

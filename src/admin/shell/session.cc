@@ -4,11 +4,11 @@
 
 #include <algorithm>
 
-#include "base/go_text.h"
 #include "shell/effect.h"
 #include "shell/files.h"
 #include "shell/shown_values.h"
 #include "shell/statement.h"
+#include "shell/user_text.h"
 
 namespace rq::shell {
 namespace {
@@ -24,9 +24,7 @@ std::string six_digits(const Json& seconds) {
 
 std::optional<Rows> rows_of(const Json& result) {
   if (!result.has("columns")) return std::nullopt;
-  Rows rows;
-  for (const Json& name : result["columns"].elements()) rows.columns.push_back(name.text());
-  for (const Json& type : result["types"].elements()) rows.types.push_back(type.text());
+  Rows rows{.columns = texts_of(result["columns"]), .types = texts_of(result["types"])};
   for (const Json& row : result["values"].elements()) {
     rows.values.push_back(row.elements());
     rows.values.back().resize(rows.columns.size());
@@ -141,9 +139,7 @@ void Session::error(std::string_view text, int code) {
 
 void Session::error(const Error& problem) {
   if (problem.code == Errc::Canceled && settings_.style == Style::Interactive) print("\n");  // the terminal shows ^C
-  const bool server_gone = problem.code == Errc::Unreachable || problem.code == Errc::Timeout ||
-                           problem.code == Errc::Closed;
-  error(problem.text(), server_gone ? 2 : 1);
+  error(problem.text(), is_server_gone(problem) ? 2 : 1);
 }
 
 void Session::note_effect(WriteEffect effect) {

@@ -75,12 +75,11 @@ bool TextInput::fill() {
     at_ = 0;
   }
   const std::size_t before = buffer_.size();
-  const text::Sink decode = [this](std::string_view bytes) {
-    return decoder_->add(bytes, [this](std::string_view text) -> Result<> {
-      buffer_ += text;
-      return {};
-    });
+  const text::Sink append = [this](std::string_view text) -> Result<> {
+    buffer_ += text;
+    return {};
   };
+  const text::Sink decode = [&](std::string_view bytes) { return decoder_->add(bytes, append); };
   std::array<char, 16 * 1024> piece;  // gzip makes up to a thousand times as much of it
   while (!ended_ && !problem_ && buffer_.size() == before) {
     const ssize_t got = ::read(fd_, piece.data(), piece.size());
@@ -93,11 +92,7 @@ bool TextInput::fill() {
     ended_ = got == 0;
     Result<> taken = ended_ ? unpacker_->end(decode)
                             : unpacker_->add({piece.data(), static_cast<std::size_t>(got)}, decode);
-    if (taken && ended_)
-      taken = decoder_->end([this](std::string_view text) -> Result<> {
-        buffer_ += text;
-        return {};
-      });
+    if (taken && ended_) taken = decoder_->end(append);
     if (!taken) problem_ = taken.error();
   }
   return buffer_.size() > before;

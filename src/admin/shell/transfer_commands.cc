@@ -1,4 +1,3 @@
-#include "base/go_text.h"
 #include "base/strings.h"
 #include "shell/database_file.h"
 #include "shell/effect.h"
@@ -217,15 +216,7 @@ void Session::run_dump(const std::string& argument) {
   if (argument.empty()) return error("please specify an output file for the SQL text");
   if (refused_in_transaction(".dump") || refused_as_database_and_file(".dump", argument)) return;
   const std::size_t blank = argument.find(' ');
-  std::string tables;
-  std::string_view rest = blank == std::string::npos ? std::string_view()
-                                                     : trimmed(std::string_view(argument).substr(blank), " ");
-  while (!rest.empty()) {
-    const std::size_t comma = rest.find(',');
-    if (const std::string_view name = trimmed(rest.substr(0, comma), " "); !name.empty())
-      tables.append(tables.empty() ? "" : ",").append(name);
-    rest = comma == std::string_view::npos ? std::string_view() : rest.substr(comma + 1);
-  }
+  const std::string tables = blank == std::string::npos ? "" : joined(list_items(argument.substr(blank), " "), ",");
   const std::string target = "db/backup?fmt=sql" + (tables.empty() ? "" : "&tables=" + query_escaped(tables));
   if (!download(target, argument.substr(0, blank), "dump")) return;
   print("SQL text file written successfully\n");

@@ -8,9 +8,9 @@
 #include "base/strings.h"
 #include "shell/confirm.h"
 #include "shell/effect.h"
-#include "shell/importer.h"
 #include "shell/session.h"
 #include "shell/user_text.h"
+#include "sql/captured_tables.h"
 #include "web/url_text.h"
 
 namespace rq::shell {
@@ -99,7 +99,7 @@ void Session::note_missing_objects(const std::vector<std::string>& permissions, 
     const std::string name = object.substr(0, object.find(':'));
     if (!is_database_name(name) && name != kMainDatabase) continue;
     const std::string table = name == object ? "sqlite_schema" : object.substr(name.size() + 1);
-    const std::string sql = "SELECT 1 FROM " + quoted_name(table) + " LIMIT 0";
+    const std::string sql = "SELECT 1 FROM " + sql::quoted_name(table) + " LIMIT 0";
     const Result<web::Response> response = client_.look_at_cluster("d/" + name +
                                                                    "/db/query?q=" + web::url_escaped(sql));
     if (!response) continue;

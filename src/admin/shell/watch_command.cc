@@ -4,7 +4,10 @@
 
 #include "base/backoff.h"
 #include "base/letters.h"
+#include "base/strings.h"
 #include "shell/change_text.h"
+#include "shell/effect.h"
+#include "shell/period.h"
 #include "shell/session.h"
 
 namespace rq::shell {
@@ -13,11 +16,7 @@ namespace {
 constexpr std::chrono::seconds kFirstPause{1}, kLongestPause{15};
 
 std::string local_time(const Json& milliseconds) {
-  const std::time_t seconds = std::strtoll(milliseconds.text().c_str(), nullptr, 10) / 1000;
-  std::tm parts{};
-  ::localtime_r(&seconds, &parts);
-  char text[16];
-  return {text, std::strftime(text, sizeof text, "%H:%M:%S", &parts)};
+  return local_time_text(std::strtoll(milliseconds.text().c_str(), nullptr, 10) / 1000, "%H:%M:%S");
 }
 
 // "a b", "a,b", "a, b"
@@ -34,11 +33,9 @@ bool is_known(const Schema& schema, const std::string& table) {
 
 void Session::run_watch(const std::string& argument) {
   const std::vector<std::string> tables = tables_in(argument);
-  std::string names;
-  for (const std::string& table : tables) names += (names.empty() ? "" : ",") + table;
   for (const std::string& table : tables)
     if (!is_known(schema(), table)) note("there is no table " + table + " yet");
-  const std::string target = "db/changes?tables=" + query_escaped(names);
+  const std::string target = "db/changes?tables=" + query_escaped(joined(tables, ","));
   if (tables.size() > 1) {  // the headers of the stream itself are available only when it has ended
     const auto head = client_.send({.target = target, .only_head = true});
     if (!head && head.error().code == Errc::Canceled) return print("\n");
@@ -77,10 +74,8 @@ void Session::run_watch(const std::string& argument) {
       print("\n");  // the terminal shows ^C
       break;
     }
-    const bool server_gone = !response &&
-                             (response.error().code == Errc::Closed || response.error().code == Errc::Timeout ||
-                              response.error().code == Errc::Unreachable);
-    const bool may_come_back = server_gone || (response && (response->status == 200 || response->status == 503));
+    const bool may_come_back = response ? response->status == 200 || response->status == 503
+                                        : is_server_gone(response.error());
     if (last.empty() || !may_come_back) {
       if (response)
         error(response->status == 401 ? unauthorized() : status_problem(*response, StatusForm::Colon), 2);
