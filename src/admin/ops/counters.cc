@@ -2,13 +2,14 @@
 
 #include <malloc.h>
 
-#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <vector>
 
 #include "base/contain.h"
 #include "base/go_text.h"
+#include "base/json_tree.h"
+#include "base/json_writer.h"
 #include "ops/viewer.h"
 
 namespace rq::ops {
@@ -19,12 +20,7 @@ namespace {
 std::string debug_vars(const Metrics& metrics, const std::vector<std::string>& command_line, std::string_view key,
                        bool with_process) {
   std::map<std::string, std::string> members;
-  std::string line = "[";
-  for (const std::string& word : command_line) {
-    if (line.size() > 1) line += ',';
-    append_json_string(line, word);
-  }
-  members["cmdline"] = with_process ? line + "]" : "[]";
+  members["cmdline"] = with_process ? json_strings(command_line) : "[]";
   members["memstats"] = with_process ? memstats_json() : "{}";
   for (const auto& [map, counters] : metrics.maps()) {
     std::string text = "{";
@@ -82,22 +78,20 @@ void refresh_counters(Metrics& metrics, const database::Node& node) {
 std::string memstats_json() {
   const struct mallinfo2 info = ::mallinfo2();
   const std::uint64_t in_use = info.uordblks + info.hblkhd, from_system = info.arena + info.hblkhd;
-  std::map<std::string, std::uint64_t> members = {
+  const std::map<std::string, std::uint64_t> sizes = {
       {"Alloc", in_use},        {"HeapAlloc", in_use},       {"HeapInuse", in_use},           {"Sys", from_system},
       {"HeapSys", from_system}, {"HeapIdle", info.fordblks}, {"HeapReleased", info.keepcost}, {"TotalAlloc", in_use}};
+  JsonTree members;
+  for (const auto& [name, bytes] : sizes) members[name] = bytes;
   for (const char* name : {"BuckHashSys", "Frees", "GCCPUFraction", "GCSys", "HeapObjects", "LastGC", "Lookups",
                            "MCacheInuse", "MCacheSys", "MSpanInuse", "MSpanSys", "Mallocs", "NextGC", "NumForcedGC",
                            "NumGC", "OtherSys", "PauseTotalNs", "StackInuse", "StackSys"})
     members[name] = 0;
-  std::map<std::string, std::string> texts = {
-      {"BySize", "[]"}, {"PauseNs", "[]"}, {"PauseEnd", "[]"}, {"EnableGC", "false"}, {"DebugGC", "false"}};
-  for (const auto& [name, value] : members) texts[name] = std::to_string(value);
+  for (const char* name : {"BySize", "PauseNs", "PauseEnd"}) members[name].set_raw("[]");
+  for (const char* name : {"EnableGC", "DebugGC"}) members[name] = false;
   std::string out;
-  for (const auto& [name, text] : texts) {
-    out += out.empty() ? "{\"" : ",\"";
-    out.append(name).append("\":").append(text);
-  }
-  return out + "}";
+  members.write(out);
+  return out;
 }
 
 }  // namespace rq::ops

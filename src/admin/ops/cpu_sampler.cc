@@ -102,14 +102,9 @@ void CpuSampler::watch_new_threads() {
     ::timer_settime(timer, 0, &times, nullptr);
     threads_.emplace(thread.id, timer);
   }
-  for (auto it = threads_.begin(); it != threads_.end();) {
-    if (alive.contains(it->first)) {
-      ++it;
-      continue;
-    }
-    ::timer_delete(it->second);
-    it = threads_.erase(it);
-  }
+  for (const auto& [id, timer] : threads_)
+    if (!alive.contains(id)) ::timer_delete(timer);
+  std::erase_if(threads_, [&alive](const auto& thread) { return !alive.contains(thread.first); });
 }
 
 void CpuSampler::collect() {

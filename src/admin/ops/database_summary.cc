@@ -4,7 +4,6 @@
 #include <map>
 #include <utility>
 
-#include "base/go_text.h"
 #include "base/histogram.h"
 #include "base/json_writer.h"
 

@@ -2,14 +2,13 @@
 
 #include <malloc.h>
 
-#include <filesystem>
 #include <optional>
-#include <thread>
 
 #include "base/strings.h"
 #include "base/this_process.h"
 #include "ops/metrics_page.h"
 #include "ops/otlp.pb.h"
+#include "ops/stacks.h"
 
 namespace rq::ops {
 namespace {
@@ -25,10 +24,7 @@ std::string_view unit_of(std::string_view map, std::string_view key) {
   return "";
 }
 
-std::uint64_t nanoseconds(WallTime time) {
-  return static_cast<std::uint64_t>(
-      std::chrono::duration_cast<std::chrono::nanoseconds>(time.time_since_epoch()).count());
-}
+std::uint64_t nanoseconds(WallTime time) { return static_cast<std::uint64_t>(time.time_since_epoch().count()); }
 
 class Scope {
  public:
@@ -73,8 +69,8 @@ void put_counters(Scope scope, const Metrics& metrics) {
     }
 }
 
-void set_attribute(otlp::NumberDataPoint& point, const char* key, const std::string& value) {
-  otlp::KeyValue& attribute = *point.add_attributes();
+void set_attribute(auto& owner, const std::string& key, const std::string& value) {
+  otlp::KeyValue& attribute = *owner.add_attributes();
   attribute.set_key(key);
   attribute.mutable_value()->set_string_value(value);
 }
@@ -105,12 +101,7 @@ void put_process(Scope scope) {
   const struct mallinfo2 memory = ::mallinfo2();
   scope.add("go.memory.used", "By", false, false)
       .set_as_int(static_cast<std::int64_t>(memory.uordblks + memory.hblkhd));
-  std::error_code error;
-  std::int64_t threads = 0;
-  for (std::filesystem::directory_iterator one("/proc/self/task", error), end; !error && one != end;
-       one.increment(error))
-    ++threads;
-  scope.add("go.goroutine.count", "{goroutine}", false, false).set_as_int(threads);
+  scope.add("go.goroutine.count", "{goroutine}", false, false).set_as_int(thread_count());
   scope.add("go.processor.limit", "{thread}", false, false).set_as_int(usable_cores());
 }
 
@@ -139,11 +130,7 @@ std::string otlp_message(const Metrics& metrics, const health::Node& node, const
                          const std::string& version, WallTime started, WallTime now) {
   otlp::ExportRequest request;
   otlp::ResourceMetrics& of_resource = *request.add_resource_metrics();
-  for (const auto& [key, value] : resource) {
-    otlp::KeyValue& attribute = *of_resource.mutable_resource()->add_attributes();
-    attribute.set_key(key);
-    attribute.mutable_value()->set_string_value(value);
-  }
+  for (const auto& [key, value] : resource) set_attribute(*of_resource.mutable_resource(), key, value);
   otlp::ScopeMetrics& scope = *of_resource.add_scope_metrics();
   scope.mutable_scope()->set_name(kScope);
   scope.mutable_scope()->set_version(version);

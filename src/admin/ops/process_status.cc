@@ -8,13 +8,14 @@
 
 #include <cstdio>
 #include <cstdlib>
-#include <filesystem>
 #include <map>
-#include <thread>
 #include <vector>
 
 #include "base/go_text.h"
+#include "base/json_writer.h"
+#include "base/strings.h"
 #include "base/this_process.h"
+#include "ops/stacks.h"
 #include "ops/status.h"
 
 namespace rq::ops {
@@ -38,24 +39,9 @@ void put_os(JsonTree& tree, const ProcessFacts& facts) {
   tree["ppid"] = static_cast<std::int64_t>(::getppid());
 }
 
-std::int64_t thread_count() {
-  std::int64_t count = 0;
-  std::error_code error;
-  for (std::filesystem::directory_iterator entry("/proc/self/task", error), end; !error && entry != end;
-       entry.increment(error))
-    ++count;
-  return count;
-}
-
 void put_runtime(JsonTree& tree, const ProcessFacts& facts) {
   const auto cores = static_cast<std::int64_t>(usable_cores());
-#if defined(__x86_64__)
-  tree["GOARCH"] = "amd64";
-#elif defined(__aarch64__)
-  tree["GOARCH"] = "arm64";
-#else
-  tree["GOARCH"] = "unknown";
-#endif
+  tree["GOARCH"] = facts.architecture;
   tree["GOOS"] = "linux";
   tree["GOMAXPROCS"] = cores;
   tree["num_cpu"] = cores;
@@ -65,11 +51,9 @@ void put_runtime(JsonTree& tree, const ProcessFacts& facts) {
 }
 
 std::string flags_text(unsigned flags) {
-  std::string out;
+  std::vector<const char*> names;
   const auto add = [&](unsigned bit, const char* name) {
-    if ((flags & bit) == 0) return;
-    if (!out.empty()) out += '|';
-    out += name;
+    if ((flags & bit) != 0) names.push_back(name);
   };
   add(IFF_UP, "up");
   add(IFF_BROADCAST, "broadcast");
@@ -77,7 +61,7 @@ std::string flags_text(unsigned flags) {
   add(IFF_POINTOPOINT, "pointtopoint");
   add(IFF_MULTICAST, "multicast");
   add(IFF_RUNNING, "running");
-  return out;
+  return joined(names, "|");
 }
 
 int prefix_length(const sockaddr* mask) {
@@ -142,13 +126,9 @@ void put_network(JsonTree& tree) {
   for (const auto& [name, interface] : interfaces) {
     all[name]["flags"] = interface.flags;
     all[name]["hardware_address"] = interface.hardware;
-    std::string addresses;
-    for (const std::string& address : interface.addresses) {
-      addresses += addresses.empty() ? "[{\"address\":" : ",{\"address\":";
-      append_json_string(addresses, address);
-      addresses += '}';
-    }
-    all[name]["addresses"].set_raw(addresses.empty() ? "null" : addresses + "]");
+    JsonArray addresses;
+    for (const std::string& address : interface.addresses) addresses.add(JsonObject().text("address", address));
+    all[name]["addresses"].set_raw(interface.addresses.empty() ? "null" : addresses.json());
   }
 }
 

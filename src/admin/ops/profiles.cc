@@ -3,7 +3,6 @@
 #include <malloc.h>
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
@@ -12,6 +11,7 @@
 #include <utility>
 
 #include "base/contain.h"
+#include "base/strings.h"
 #include "ops/cpu_sampler.h"
 #include "ops/stacks.h"
 
@@ -33,9 +33,8 @@ std::optional<int> seconds_of(std::string_view query) {
   std::size_t at = query.starts_with("seconds=") ? 0 : query.find("&seconds=");
   if (at == std::string_view::npos) return kSecondsDefault;
   const std::string_view text = query.substr(query.find('=', at) + 1);
-  int value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc() || value <= 0 || (end != text.data() + text.size() && *end != '&')) return std::nullopt;
+  const int value = to_number<int>(text.substr(0, text.find('&'))).value_or(0);
+  if (value <= 0) return std::nullopt;
   return std::min(value, kSecondsMax);
 }
 
@@ -71,11 +70,7 @@ void Profiles::handle(std::string_view path, std::string_view query, Reply reply
   std::string_view name = path.substr(std::min(kPrefix.size(), path.size()));
   if (name.starts_with('/')) name.remove_prefix(1);
   if (name.empty()) return reply(200, std::string(kIndex));
-  if (name == "cmdline") {
-    std::string line;
-    for (const std::string& word : command_line_) line += (line.empty() ? "" : std::string(1, '\0')) + word;
-    return reply(200, line);
-  }
+  if (name == "cmdline") return reply(200, joined(command_line_, std::string(1, '\0')));
   if (name == "profile") return profile(query, std::move(reply));
   if (name == "heap" || name == "allocs") return reply(200, heap_text());
   if (name == "goroutine" || name == "threadcreate") {

@@ -99,6 +99,15 @@ std::vector<ThreadName> threads_of_process() {
   return out;
 }
 
+std::int64_t thread_count() {
+  std::int64_t count = 0;
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry("/proc/self/task", error), end; !error && entry != end;
+       entry.increment(error))
+    ++count;
+  return count;
+}
+
 std::string stacks_text() {
   static std::mutex one_at_a_time;
   const std::unique_lock lock(one_at_a_time, std::try_to_lock);

@@ -26,6 +26,7 @@ struct ThreadName {
   std::string name;
 };
 std::vector<ThreadName> threads_of_process();
+std::int64_t thread_count();
 
 // All threads with their stacks as text, innermost function first. A thread that doesn't answer within a second is
 // listed without one. One caller at a time; others get an empty text.

@@ -25,7 +25,7 @@ inline constexpr std::string_view kTooMany = "too many requests wait for the dis
 void add_status_page(http::Api& api, Workers& workers, Metrics& metrics, std::function<void(JsonTree&)> write);
 
 struct ProcessFacts {
-  std::string version, commit, build_time, compiler;
+  std::string version, commit, build_time, compiler, architecture;
   std::string executable;  // path
   WallTime started;
 };

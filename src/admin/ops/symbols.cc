@@ -18,10 +18,6 @@
 namespace rq::ops {
 namespace {
 
-struct CloseFile {
-  void operator()(FILE* file) const { std::fclose(file); }
-};
-
 template <class T>
 bool read_at(FILE* file, std::uint64_t offset, T* out, std::size_t count) {
   return std::fseek(file, static_cast<long>(offset), SEEK_SET) == 0 && std::fread(out, sizeof(T), count, file) == count;
@@ -94,7 +90,7 @@ Symbols::Symbols() {
 }
 
 void Symbols::load(const std::string& path) {
-  const std::unique_ptr<FILE, CloseFile> file(std::fopen(path.c_str(), "rbe"));
+  const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "rbe"), &std::fclose);
   Elf64_Ehdr header{};
   if (!file || !read_at(file.get(), 0, &header, 1) || std::memcmp(header.e_ident, ELFMAG, SELFMAG) != 0 ||
       header.e_ident[EI_CLASS] != ELFCLASS64)

@@ -34,6 +34,7 @@ class OpsPages final : public Part {
               .commit = std::string(build.commit),
               .build_time = std::string(build.date),
               .compiler = std::string(build.toolchain),
+              .architecture = std::string(build.architecture),
               .executable = executable(),
               .started = around.started};
     ops::add_metrics_page({around.node, around.api, around.server, around.workers, around.metrics, facts_.commit,
