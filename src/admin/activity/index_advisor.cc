@@ -1,6 +1,5 @@
 #include "activity/index_advisor.h"
 
-#include <algorithm>
 #include <set>
 #include <utility>
 

@@ -19,13 +19,12 @@ class Round {
       : done_(std::move(done)), suffices_(std::move(suffices)), answers_(std::move(answers)),
         waiting_(answers_.size()) {}
 
-  void heard(std::size_t member, Result<pb::LookResponse> said, std::uint32_t took_us) {
+  void heard(std::size_t member, Result<pb::LookResponse> said) {
     {
       const std::lock_guard lock(mutex_);
       if (waiting_ == 0) return;
       waiting_ = said && suffices_ && suffices_(*said) ? 0 : waiting_ - 1;
       answers_[member].said = std::move(said);
-      answers_[member].took_us = took_us;
       if (waiting_ > 0) return;
     }
     done_(std::move(answers_));
@@ -82,14 +81,11 @@ void Members::ask_all(const pb::LookRequest& request, std::chrono::nanoseconds w
   const SteadyTime begun = node_.clock().now();
   for (std::size_t i = 0; i < members.size(); ++i) {
     if (members[i].raft_id == node_.identity().raft_id) {
-      serve(request, [round, i](Result<pb::LookResponse> said) { round->heard(i, std::move(said), 0); });
+      serve(request, [round, i](Result<pb::LookResponse> said) { round->heard(i, std::move(said)); });
       continue;
     }
     node_.transport().call(members[i].raft_addr, CallType::Console, payload, begun + within,
-                           [round, i, begun, &clock = node_.clock()](const Result<std::string>& got) {
-                             const auto took = (clock.now() - begun) / std::chrono::microseconds(1);
-                             round->heard(i, response_in(got), got ? static_cast<std::uint32_t>(took) : 0);
-                           });
+                           [round, i](const Result<std::string>& got) { round->heard(i, response_in(got)); });
   }
 }
 

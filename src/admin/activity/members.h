@@ -5,7 +5,6 @@
 #pragma once
 
 #include <chrono>
-#include <cstdint>
 #include <functional>
 #include <utility>
 #include <vector>
@@ -20,7 +19,6 @@ struct Answer {
   replica::Member member;
   bool voter = false;
   Result<pb::LookResponse> said = fail(Errc::Timeout);
-  std::uint32_t took_us = 0;  // 0: this node
 };
 
 class Members {
