@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "base/go_text.h"
+#include "base/json_writer.h"
 #include "cluster/peer_call.h"
 #include "console/sign_in.h"
 
@@ -32,14 +32,10 @@ std::string why(const std::optional<Error>& error) {
   return error->code == Errc::Unsupported ? "runs a release without console support" : error->text();
 }
 
-void append_event(std::string& out, const std::string& node, const pb::Event& event) {
-  out += "{\"n\":" + std::to_string(event.number()) + ",\"at\":" + std::to_string(event.wall_ms()) + ",\"node\":";
-  append_json_string(out, node);
-  out += ",\"kind\":";
-  append_json_string(out, event.kind());
-  out += ",\"text\":";
-  append_json_string(out, event.text());
-  out += '}';
+JsonObject event_json(const std::string& node, const pb::Event& event) {
+  JsonObject out;
+  out.number("n", event.number()).number("at", event.wall_ms()).text("node", node);
+  return out.text("kind", event.kind()).text("text", event.text());
 }
 
 }  // namespace
@@ -286,9 +282,7 @@ std::string Live::newest_state() {
 std::string Live::new_events() {
   std::string out;
   const auto add = [&out](const std::string& node, const pb::Event& event) {
-    std::string data;
-    append_event(data, node, event);
-    out += event_text("log", data);
+    out += event_text("log", event_json(node, event).json());
   };
   pb::LookRequest request;
   request.set_events(true);
@@ -403,12 +397,9 @@ void Live::show_events(http::Call& call) {
       if (answer.said)
         for (const pb::Event& event : answer.said->events()) events.emplace_back(&answer.member.node_id, &event);
     std::ranges::stable_sort(events, {}, [](const auto& event) { return event.second->wall_ms(); });
-    std::string body = "{\"events\":[";
-    for (const auto& [node, event] : events) {
-      if (body.back() != '[') body += ',';
-      append_event(body, *node, *event);
-    }
-    api_.respond(exchange, 200, http::kJson, body + "]}\n", "Cache-Control: no-store\r\n");
+    JsonArray list;
+    for (const auto& [node, event] : events) list.add(event_json(*node, *event));
+    api_.respond(exchange, 200, http::kJson, "{\"events\":" + list.json() + "}\n", "Cache-Control: no-store\r\n");
   });
 }
 

@@ -1,6 +1,5 @@
 #include "console/settings.h"
 
-#include <chrono>
 #include <string>
 #include <utility>
 
@@ -20,9 +19,8 @@ JsonObject certificate(std::string_view port, const std::string& path) {
   out.text("port", port).text("file", path);
   const Result<ops::CertificateFacts> facts = ops::read_certificate(path);
   if (!facts) return out.text("error", facts.error().text());
-  const auto since_1970 = std::chrono::duration_cast<std::chrono::milliseconds>(facts->not_after.time_since_epoch());
-  out.text("subject", facts->subject).raw("names", json_strings(facts->names)).number("not_after", since_1970.count());
-  return out;
+  out.text("subject", facts->subject).raw("names", json_strings(facts->names));
+  return out.number("not_after", unix_ms(facts->not_after));
 }
 
 std::string users_of(const auth::CredentialStore& store) {

@@ -1,8 +1,6 @@
 #include "console/sign_in.h"
 
-#include <algorithm>
 #include <array>
-#include <memory>
 #include <optional>
 #include <set>
 #include <utility>
@@ -204,11 +202,7 @@ void SignIn::logged_in(http::Exchange& exchange, const std::string& username, co
       .username = username, .token = *std::move(token), .path = base, .secret = random_secret()};
   const auto cookie = set_cookies(api_, session, kSessionTime, by_https(exchange.request, options_.https));
   if (!cookie) return respond_error(api_, exchange, 400, cookie.error().text());
-  JsonTree tree;
-  tree["user"] = username;
-  tree["csrf"] = http::csrf_token(session);
-  std::string body;
-  tree.write(body);
+  const std::string body = JsonObject().text("csrf", http::csrf_token(session)).text("user", username).json();
   api_.respond(exchange, 200, http::kJson, body + "\n", kNoStore + *cookie);
 }
 
