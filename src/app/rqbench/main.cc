@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/go_text.h"
+#include "base/json_writer.h"
 #include "config/go_flags.h"
 #include "measure/latencies.h"
 #include "shell/client.h"
@@ -62,13 +63,10 @@ std::string problem_of(const Options& o) {
 }
 
 std::string body_of(const std::string& statement, std::int64_t times) {
-  std::string one, body = "[";
-  append_json_string(one, statement);
-  for (std::int64_t i = 0; i < times; ++i) {
-    if (i > 0) body += ',';
-    body += one;
-  }
-  return body + "]";
+  const std::string one = json_string(statement);
+  JsonArray body;
+  for (std::int64_t i = 0; i < times; ++i) body.raw(one);
+  return body.json();
 }
 
 // What is wrong with an answer; empty: nothing. Only a body that may hold an error is parsed.
@@ -117,11 +115,10 @@ Result<std::unique_ptr<web::Client>> Bench::client() const {
 }
 
 web::Request Bench::request_for(const std::string& path, const std::string& statement, std::int64_t times) const {
-  web::Request request{.method = "POST",
-                       .target = path,
-                       .headers = {{"Content-Type", "application/json"}},
-                       .body = body_of(statement, times)};
-  return request;
+  return {.method = "POST",
+          .target = path,
+          .headers = {{"Content-Type", "application/json"}},
+          .body = body_of(statement, times)};
 }
 
 bool Bench::take_turn() {

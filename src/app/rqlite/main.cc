@@ -14,7 +14,6 @@
 #include "app/rqlite/profile.h"
 #include "app/rqlite/token.h"
 #include "app/rqlited/version.h"
-#include "base/go_text.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "connect/profile.h"
@@ -64,8 +63,7 @@ Result<std::vector<web::Endpoint>> hosts_of(const Options& options) {
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
   std::vector<web::Endpoint> hosts{{tls, {host, static_cast<std::uint16_t>(options.port)}}};
   for (const std::string_view entry : list_items(options.alternatives, " \t")) {
-    RQ_TRY(web::Endpoint endpoint, parse_host(std::string(entry), tls, 4001));
-    hosts.push_back(std::move(endpoint));
+    RQ_TRY(hosts.emplace_back(), parse_host(entry, tls, 4001));
   }
   return hosts;
 }

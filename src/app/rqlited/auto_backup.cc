@@ -76,22 +76,16 @@ class AutoBackup final : public Part {
   }
 
   void start(const Surroundings& around) override {
-    info_ = &around.database;
-    databases_ = &around.databases;
+    around_.emplace(around);
     file_ = around.options.auto_backup;
-    options_ = &around.options;
-    clock_ = &around.clock;
-    metrics_ = &around.metrics;
-    node_ = &around.node;
   }
 
   Result<> before_cluster(store::Store& store) override {
     if (main_config_) {
       archive::BackupConfig config = *main_config_;
-      config.target = archive::database_target(config.target, info_->name);
+      config.target = archive::database_target(config.target, around_->database.name);
       begin(std::move(config),
-            archive::open_database_backups(main_config_->target, info_->name, archive::Use::Write),
-            store);
+            archive::open_database_backups(main_config_->target, around_->database.name, archive::Use::Write), store);
       return {};
     }
     if (file_.empty()) return {};
@@ -109,11 +103,11 @@ class AutoBackup final : public Part {
     const Result<> opened = restore::check_destination(
         store, target.shown(target.name), [target] { return archive::open_backups(target, archive::Use::Write); });
     if (!opened) return failed(opened.error().text());
-    target.guard = check_ = restore::StorageCheck::start(*config, *node_, *options_);
+    target.guard = check_ = restore::StorageCheck::start(*config, around_->node, around_->options);
     catalog_.emplace(restore::CatalogArchiver::Options{"uploader", restore::cluster_label,
                                                        archive::file_name_of(target), retention_of(*config), check_},
                      archive::open_catalog_files(target, archive::Use::Write),
-                     archive::UsersFiles(target, archive::Use::Write), *node_, store, *databases_);
+                     archive::UsersFiles(target, archive::Use::Write), around_->node, store, around_->databases);
     begin(*config, archive::open_main_backups(target), store);
     return {};
   }
@@ -147,7 +141,7 @@ class AutoBackup final : public Part {
     pb::health::Job& job = *copy.mutable_backup();
     job.set_error(error_of(status));
     if (check_) check_->describe(job);
-    job.set_last_success_unix(metrics_->counter("uploader", "last_success_time").value());
+    job.set_last_success_unix(around_->metrics.counter("uploader", "last_success_time").value());
     if (catalog_) catalog_->describe(job);
   }
 
@@ -161,23 +155,19 @@ class AutoBackup final : public Part {
   // The next backup may be a day away.
   std::string error_of(const archive::Uploader::Status& status) const {
     const auto& guard = uploader_->config().target.guard;
-    const std::optional<Error> refusal = guard && node_->view().leads() ? guard->refusal() : std::nullopt;
+    const std::optional<Error> refusal = guard && around_->node.view().leads() ? guard->refusal() : std::nullopt;
     return refusal ? refusal->text() : status.error;
   }
 
   void begin(archive::BackupConfig config, std::unique_ptr<archive::Storage> place, store::Store& store) {
-    uploader_ = std::make_unique<archive::Uploader>(std::move(config), std::move(place), *clock_, *metrics_);
-    uploader_->start(database_.emplace(*node_, store, *clock_, *databases_, info_->id));
+    uploader_ = std::make_unique<archive::Uploader>(std::move(config), std::move(place), around_->clock,
+                                                    around_->metrics);
+    uploader_->start(database_.emplace(around_->node, store, around_->clock, around_->databases, around_->database.id));
   }
 
   static inline const std::string kNever = "0001-01-01T00:00:00Z";
   std::string file_;
-  Clock* clock_ = nullptr;  // these from start() on
-  Metrics* metrics_ = nullptr;
-  const config::Options* options_ = nullptr;
-  database::Node* node_ = nullptr;
-  const DatabaseInfo* info_ = nullptr;
-  const hosting::Databases* databases_ = nullptr;
+  std::optional<Surroundings> around_;                // from start() on
   std::optional<archive::BackupConfig> main_config_;  // only in the other databases
   std::shared_ptr<restore::StorageCheck> check_;               // only in `main`
   std::optional<restore::CatalogArchiver> catalog_;            // only in `main`

@@ -33,19 +33,15 @@ class AutoRestore final : public Part {
   }
 
   void start(const Surroundings& around) override {
-    info_ = &around.database;
+    around_.emplace(around);
     file_ = around.options.auto_restore;
     // A node that joins cannot have -auto-restore. The backup is found by its label, so another place does no harm.
-    if (file_.empty() && !info_->is_main()) file_ = around.options.auto_backup;
-    databases_ = &around.databases;
-    node_ = &around.node;
-    clock_ = &around.clock;
-    metrics_ = &around.metrics;
+    if (file_.empty() && !around_->database.is_main()) file_ = around.options.auto_backup;
   }
 
   Result<> before_cluster(store::Store& store) override {
     RQ_CHECK(restore::clean_downloads(store));
-    if (info_->is_main()) return begin_main(store);
+    if (around_->database.is_main()) return begin_main(store);
     if (store.is_untouched()) begin_named(store);
     return {};
   }
@@ -70,7 +66,8 @@ class AutoRestore final : public Part {
       if (const Result<> cleaned = restore::clean_downloads(store); !cleaned)
         log::warn("rqlited", cleaned.error().text());
     };
-    procedure_.emplace(restore::Procedure::Context{*node_, store, *databases_, *queue_, stopping_, info_->is_main()},
+    procedure_.emplace(restore::Procedure::Context{around_->node, store, around_->databases, *queue_, stopping_,
+                                                   around_->database.is_main()},
                        std::move(source), std::move(policy));
   }
 
@@ -78,15 +75,15 @@ class AutoRestore final : public Part {
 
   void begin_named(store::Store& store) {
     const Result<archive::RestoreConfig> config = read_config(store);
-    if (config)
-      place_ = archive::open_database_backups(config->target, info_->name, archive::Use::Read);
+    if (config) place_ = archive::open_database_backups(config->target, around_->database.name, archive::Use::Read);
     const auto build = [this, config, &store]() -> Result<restore::Image> {
       if (!config) return fail(config.error());
       const std::string dir = restore::downloads_directory(store);
       RQ_CHECK(store.disk().make_dirs(dir));
       RQ_TRY(const archive::Download download,
-             restore::download_database({*config, info_->name, info_->restore_from, dir, restore::kDownloadName},
-                                        *place_, store.disk(), *clock_, *metrics_));
+             restore::download_database(
+                 {*config, around_->database.name, around_->database.restore_from, dir, restore::kDownloadName},
+                 *place_, store.disk(), around_->clock, around_->metrics));
       return restore::image_of(download, store);
     };
     begin(store, {.build = build}, restore::Policy::of_named_database());
@@ -106,7 +103,7 @@ class AutoRestore final : public Part {
     if (file_.empty()) return {};
     if (!restore::is_in_new_cluster(store)) {
       log::info("rqlited", "auto-restore requested, but data already exists in " + store.data_dir() + ", skipping");
-      metrics_->counter("store", "num_auto_restores_skipped").add();
+      around_->metrics.counter("store", "num_auto_restores_skipped").add();
       return {};
     }
     log::info("rqlited", "auto-restore requested, initiating download");
@@ -127,16 +124,16 @@ class AutoRestore final : public Part {
       log::warn(log::Event::Restore, "rqlited",
                 "auto-restore: there is no backup at " + config->target.shown(config->target.name) +
                     " yet, starting without one");
-      metrics_->counter("store", "num_auto_restores_skipped").add();
+      around_->metrics.counter("store", "num_auto_restores_skipped").add();
       return restore::clean_downloads(store);
     }
     const auto build = [this, downloaded = restore::image_of(**download, store)] {
       restore::Image image = downloaded;
       image.image.set_name(restore::download_load_name());
       // A cluster that has dropped all its databases and never wrote to `main` only looks new.
-      if (plan_.cluster == restore::cluster_label(node_->record())) plan_.databases.clear();
+      if (plan_.cluster == restore::cluster_label(around_->node.record())) plan_.databases.clear();
       image.databases = plan_.databases;
-      if (users_ && users_->name.cluster != restore::cluster_label(node_->record())) image.users = users_;
+      if (users_ && users_->name.cluster != restore::cluster_label(around_->node.record())) image.users = users_;
       return image;
     };
     begin(store, {.build = build, .prepared = true, .slow = !plan_.databases.empty()},
@@ -148,7 +145,7 @@ class AutoRestore final : public Part {
     RQ_TRY(const std::unique_ptr<archive::Storage> place, archive::open_backups(config.target, archive::Use::Read));
     RQ_CHECK(store.disk().make_dirs(restore::downloads_directory(store)));
     RQ_TRY(std::optional<archive::Download> download,
-           archive::Downloader(config, *place, store.disk(), *clock_, *metrics_)
+           archive::Downloader(config, *place, store.disk(), around_->clock, around_->metrics)
                .run(restore::downloads_directory(store), restore::kDownloadName));
     if (!download) return download;
     RQ_TRY(plan_, restore::plan_backup_restore(config, *place, download->file));
@@ -158,7 +155,7 @@ class AutoRestore final : public Part {
 
   restore::Policy policy_of_main(bool continue_on_failure) {
     const auto failed = [this, continue_on_failure](const Error& error, restore::Policy::Step /*step*/) {
-      metrics_->counter("store", "num_auto_restores_failed").add();
+      around_->metrics.counter("store", "num_auto_restores_failed").add();
       // The other databases wait for `main`, so giving up would leave them unavailable.
       if (continue_on_failure && plan_.databases.empty()) {
         log::error("rqlited", "auto-restore failed, the database is empty: " + error.text());
@@ -169,7 +166,7 @@ class AutoRestore final : public Part {
       return restore::Policy::Next::Retry;
     };
     const auto restored = [this](const restore::Image* image) {
-      metrics_->counter("store", image != nullptr ? "num_auto_restores" : "num_auto_restores_skipped").add();
+      around_->metrics.counter("store", image != nullptr ? "num_auto_restores" : "num_auto_restores_skipped").add();
       if (image == nullptr) return log::info("rqlited", "different node became leader, not performing auto-restore");
       log::info(log::Event::Restore, "rqlited",
                 "auto-restore: restored " + friendly_size(image->image.size()) + " from the backup");
@@ -178,11 +175,7 @@ class AutoRestore final : public Part {
   }
 
   std::string file_;
-  const DatabaseInfo* info_ = nullptr;  // these from start() on
-  database::Node* node_ = nullptr;
-  Clock* clock_ = nullptr;
-  Metrics* metrics_ = nullptr;
-  hosting::Databases* databases_ = nullptr;
+  std::optional<Surroundings> around_;  // from start() on
   std::shared_ptr<restore::RestoreQueue> queue_ = std::make_shared<restore::RestoreQueue>();
   restore::BackupPlan plan_;  // these two only in `main`
   std::optional<archive::UsersFile> users_;

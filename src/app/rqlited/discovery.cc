@@ -26,8 +26,6 @@ constexpr auto kDoctorWaits = std::chrono::seconds(5);
 constexpr std::size_t kConfigBytesMax = 1 << 20;
 constexpr std::int64_t kRegisterEvery = 1'000'000'000, kReportEvery = 10'000'000'000;  // ns, for /status
 
-const char* variable(const char* name) { return std::getenv(name); }
-
 // The JSON of -disco-config: a file's, or the text itself.
 Result<std::string> json_of(const std::string& config, io::Disk& disk) {
   const std::size_t begin = config.find_first_not_of(" \t\r\n");
@@ -37,7 +35,7 @@ Result<std::string> json_of(const std::string& config, io::Disk& disk) {
     return fail(Errc::BadRequest,
                 json_problem(config, rapidjson::kParseErrorValueInvalid, begin) + " (" + text.error().text() + ")");
   RQ_TRY(const std::string decoded, text::decode(*text));
-  Expanded expanded = expand_variables(decoded, variable);
+  Expanded expanded = expand_variables(decoded, std::getenv);
   for (const std::string& name : expanded.unset)
     log::warn("disco", "-disco-config refers to the environment variable $" + name + ", which is not set");
   return std::move(expanded.json);
@@ -115,7 +113,7 @@ Result<> Discovery::prepare(const config::Options& options, io::Disk& disk, cons
     if (!config) return problem(config.error());
     name_unknown(config->unknown);
     if (config->port == 0) config->port = parse_address(options.raft_addr).value_or(Address()).port;
-    const char* const fixed = variable("RQLITE_DISCO_DNS_HOSTS");
+    const char* const fixed = std::getenv("RQLITE_DISCO_DNS_HOSTS");
     dns_ = std::make_shared<DnsNames>(*std::move(config),
                                       mode_ == "dns" ? DnsNames::Records::Addresses : DnsNames::Records::Services,
                                       mode_ == "dns" && fixed != nullptr ? fixed : "", clock);
@@ -133,7 +131,7 @@ Result<> Discovery::prepare(const config::Options& options, io::Disk& disk, cons
     return {};
   };
   if (!consul) return use(discovery::etcd_config(*json), discovery::etcd_key);
-  return use(discovery::consul_config(*json, variable), discovery::consul_key);
+  return use(discovery::consul_config(*json, std::getenv), discovery::consul_key);
 }
 
 void Discovery::status(JsonTree& tree) const {

@@ -45,38 +45,27 @@ Flags:
 std::string megabytes(std::uint64_t bytes) { return std::to_string(bytes >> 20) + " MB"; }
 
 // Says now and then how far it is.
-class Teller {
- public:
-  Teller(const Clock& clock, std::function<void(const std::string&)> tell, std::function<bool()> canceled)
-      : clock_(clock), tell_(std::move(tell)), canceled_(std::move(canceled)), again_(clock.now() + kTellEvery) {}
-
-  import::OnProgress callback() {
-    return [this](import::Stage stage, std::uint64_t done, std::uint64_t total) {
-      if (clock_.now() >= again_ || (stage == import::Stage::Check && total >= kLongCheck)) {
-        again_ = clock_.now() + kTellEvery;
-        switch (stage) {
-          case import::Stage::Image:
-            tell_("copying the snapshot: " + megabytes(done));
-            break;
-          case import::Stage::Check:
-            tell_("checking the integrity of the snapshot, " + megabytes(total));
-            break;
-          case import::Stage::Replay:
-            tell_("replaying the log: entry " + std::to_string(done) + " of " + std::to_string(total));
-            break;
-        }
+import::OnProgress telling(const Clock& clock, void (*tell)(const std::string&), std::function<bool()> canceled) {
+  constexpr std::uint64_t kLongCheck = 256u << 20;
+  const auto again = std::make_shared<SteadyTime>(clock.now() + kTellEvery);
+  return [=, &clock](import::Stage stage, std::uint64_t done, std::uint64_t total) {
+    if (clock.now() >= *again || (stage == import::Stage::Check && total >= kLongCheck)) {
+      *again = clock.now() + kTellEvery;
+      switch (stage) {
+        case import::Stage::Image:
+          tell("copying the snapshot: " + megabytes(done));
+          break;
+        case import::Stage::Check:
+          tell("checking the integrity of the snapshot, " + megabytes(total));
+          break;
+        case import::Stage::Replay:
+          tell("replaying the log: entry " + std::to_string(done) + " of " + std::to_string(total));
+          break;
       }
-      return !canceled_ || !canceled_();
-    };
-  }
-
- private:
-  static constexpr std::uint64_t kLongCheck = 256u << 20;
-  const Clock& clock_;
-  const std::function<void(const std::string&)> tell_;
-  const std::function<bool()> canceled_;
-  SteadyTime again_;
-};
+    }
+    return !canceled || !canceled();
+  };
+}
 
 std::string what_it_holds(const import::Survey& survey) {
   const std::string snapshot = survey.snapshot.empty() ? "no snapshot" : "snapshot " + survey.snapshot;
@@ -105,12 +94,7 @@ std::string what_it_did(const import::Report& report) {
 }
 
 import::Options options_of(io::Disk& disk, const std::string& source, const std::string& target, Rng& rng) {
-  import::Options options;
-  options.disk = &disk;
-  options.source = source;
-  options.target = target;
-  options.cluster_id = rng.next() | 1;
-  return options;
+  return {.disk = &disk, .source = source, .target = target, .cluster_id = rng.next() | 1};
 }
 
 // Keeps the old node from starting as long as it is held.
@@ -188,13 +172,12 @@ Result<> run_import(io::Disk& disk, const Arguments& arguments) {
   RQ_CHECK(store::set_temp_folder(disk, arguments.target, std::getenv("SQLITE_TMPDIR")));
   SystemClock clock;
   SystemRng rng;
-  Teller teller(
-      clock, [](const std::string& text) { std::fprintf(stderr, "%s\n", text.c_str()); }, nullptr);
+  const auto tell = [](const std::string& text) { std::fprintf(stderr, "%s\n", text.c_str()); };
   import::Options options = options_of(disk, arguments.source, arguments.target, rng);
   options.member = {.raft_id = RaftId{rng.next() | 1}, .node_id = arguments.node_id, .raft_addr = arguments.raft_addr};
   options.foreign_keys = arguments.foreign_keys;
   options.take_one_of_several = true;
-  options.on_progress = teller.callback();
+  options.on_progress = telling(clock, tell, nullptr);
   RQ_TRY(const import::Report report, import::build(options));
   RQ_CHECK(import::finish_placement(disk, arguments.target));
   std::printf("imported %s into %s: %s\n", arguments.source.c_str(), arguments.target.c_str(),
@@ -259,11 +242,8 @@ Result<OldDirectory> hold_old_directory(io::Disk& disk, const std::string& dir) 
 }
 
 import::OnProgress import_progress(const Clock& clock, std::function<bool()> canceled) {
-  const auto teller = std::make_shared<Teller>(
-      clock, [](const std::string& text) { log::info("import", text); }, std::move(canceled));
-  return [teller, tell = teller->callback()](import::Stage stage, std::uint64_t done, std::uint64_t total) {
-    return tell(stage, done, total);
-  };
+  const auto tell = [](const std::string& text) { log::info("import", text); };
+  return telling(clock, tell, std::move(canceled));
 }
 
 Result<> import_at_start(io::Disk& disk, const config::Options& options, const import::Survey& survey,

@@ -16,6 +16,7 @@
 #include "base/address.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "base/this_process.h"
 #include "extensions/folder.h"
 #include "hosting/directory.h"
@@ -133,9 +134,7 @@ void Server::say_what_starts() const {
                            ", compiler (command) " + compiler);
   log::info("rqlited", toolchain + ", target architecture is " + std::string(build.architecture) +
                            ", operating system target is linux");
-  std::string command;
-  for (const std::string& word : shown_arguments_) command += (command.empty() ? "" : " ") + word;
-  log::info("rqlited", "launch command: " + command);
+  log::info("rqlited", "launch command: " + joined(shown_arguments_, " "));
 }
 
 void Server::prepare_parts() {

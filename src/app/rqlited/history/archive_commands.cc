@@ -10,6 +10,7 @@
 #include "app/rqlited/history/write_text.h"
 #include "base/go_text.h"
 #include "base/json_writer.h"
+#include "base/strings.h"
 #include "history/inventory.h"
 #include "history/maintenance.h"
 #include "history/proposals.h"
@@ -47,9 +48,8 @@ std::string timeline_json(const Timeline& timeline, std::uint64_t bytes) {
 }
 
 std::string timeline_text(const Timeline& timeline, std::uint64_t bytes) {
-  const std::size_t bases = timeline.bases.size();
-  std::string text = "timeline " + id_text(timeline.id) + ": " + friendly_size(bytes) + ", " + std::to_string(bases) +
-                     (bases == 1 ? " base" : " bases");
+  std::string text = "timeline " + id_text(timeline.id) + ": " + friendly_size(bytes) + ", " +
+                     counted_text(timeline.bases.size(), "base");
   if (timeline.predecessor) text += ", successor of " + id_text(timeline.predecessor);
   const std::vector<history::Range> ranges = history::ranges(timeline);
   for (const history::Range& range : ranges)

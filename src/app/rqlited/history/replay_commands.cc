@@ -6,6 +6,7 @@
 #include "app/rqlited/history/command.h"
 #include "app/rqlited/history/write_text.h"
 #include "base/go_text.h"
+#include "base/json_writer.h"
 #include "history/search.h"
 #include "history/verify.h"
 #include "restore/history_json.h"
@@ -32,10 +33,7 @@ Result<Mark> resolve_bound(history::Reader& reader, const Timeline& timeline, co
 Result<std::string> results_json(command::Outcome outcome) {
   RQ_CHECK(command::gather_results(outcome));
   std::string json = "\"results\":[" + outcome.results + "]";
-  if (outcome.error.empty()) return json;
-  JsonTree error;
-  error = outcome.error;
-  return json + ",\"error\":" + restore::json_of(error);
+  return outcome.error.empty() ? json : json + ",\"error\":" + json_string(outcome.error);
 }
 
 Result<> print_found(HistoryCommand& command, const history::Found& found) {
