@@ -126,10 +126,8 @@ class BackupCatalogs final : public CatalogFiles {
   }
   Result<> write(const CatalogName& name, const CatalogFile& file) override {
     const std::string json = encode(file);
-    Sha256 sum;
-    sum.add(json);
     TextSource source(json);
-    return place_->put(directory_ + name.text(), {{kLabelSha256, sum.value()}}, json.size(), source,
+    return place_->put(directory_ + name.text(), {{kLabelSha256, sha256_of(json)}}, json.size(), source,
                        [] { return Result<>(); });
   }
   Result<> remove(const CatalogName& name) override { return place_->remove(directory_ + name.text()); }

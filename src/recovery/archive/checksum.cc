@@ -27,6 +27,12 @@ std::string Sha256::value() {
   return hex_of({reinterpret_cast<const char*>(hash.data()), hash.size()});
 }
 
+std::string sha256_of(std::string_view bytes) {
+  Sha256 sum;
+  sum.add(bytes);
+  return sum.value();
+}
+
 Result<Checksum> checksum(backup::Source& source) {
   Sha256 sum;
   Checksum out;

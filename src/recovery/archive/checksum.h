@@ -26,6 +26,8 @@ class Sha256 {
   const std::unique_ptr<State> state_;
 };
 
+std::string sha256_of(std::string_view bytes);
+
 struct Checksum {
   std::uint64_t bytes = 0;
   std::string sha256;

@@ -221,13 +221,11 @@ Result<> refuse_unknown_keys(const JsonValue& object, const std::string& where,
   for (const JsonField& member : object.fields()) {
     const std::string_view name = member.name;
     const auto is_it = [name](std::string_view key) { return equal_but_case(key, name); };
-    std::string shown = where + std::string(name);
+    const std::string shown = where + std::string(name);
     if (std::ranges::any_of(seen, is_it)) return fail(Errc::BadRequest, "duplicate key " + shown);
     seen.push_back(name);
     if (std::ranges::any_of(known, is_it)) continue;
-    shown += "; the valid keys are ";
-    for (const std::string_view key : known) shown.append(key == known.front() ? "" : ", ").append(key);
-    return fail(Errc::BadRequest, "unknown key " + shown);
+    return fail(Errc::BadRequest, "unknown key " + shown + "; the valid keys are " + joined(known));
   }
   return {};
 }

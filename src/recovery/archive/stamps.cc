@@ -18,12 +18,8 @@ std::size_t base_of(std::string_view name) {
 }
 
 std::optional<WallTime> parse(std::string_view digits) {
-  std::array<int, kDigits> digit{};
-  for (std::size_t i = 0; i < kDigits; ++i) {
-    if (digits[i] < '0' || digits[i] > '9') return std::nullopt;
-    digit[i] = digits[i] - '0';
-  }
-  const auto two = [&digit](std::size_t at) { return digit[at] * 10 + digit[at + 1]; };
+  if (digits.find_first_not_of("0123456789") != std::string_view::npos) return std::nullopt;
+  const auto two = [digits](std::size_t at) { return (digits[at] - '0') * 10 + (digits[at + 1] - '0'); };
   const year_month_day date(year(two(0) * 100 + two(2)), month(static_cast<unsigned>(two(4))),
                             day(static_cast<unsigned>(two(6))));
   if (!date.ok() || two(8) > 23 || two(10) > 59 || two(12) > 60) return std::nullopt;

@@ -17,18 +17,12 @@ constexpr std::string_view kUsersPrefix = "users.";
 constexpr std::uint64_t kUsersFormat = 1;
 constexpr std::size_t kUsersBytesMax = 8U << 20;
 
-std::string sha256_text(std::string_view bytes) {
-  Sha256 sum;
-  sum.add(bytes);
-  return sum.value();
-}
-
 std::string users_json(const UsersFile& file) {
   JsonTree tree;
   tree["version"] = kUsersFormat;
   tree["backup_name"] = file.backup_name;
   tree["access"] = file.access;
-  tree["sha256"] = sha256_text(file.access);
+  tree["sha256"] = sha256_of(file.access);
   std::string json;
   tree.write(json);
   return json + "\n";
@@ -73,7 +67,7 @@ Result<UsersFile> UsersFiles::read(const CatalogName& name) {
   if (document["version"].as<std::uint64_t>() > kUsersFormat)
     return fail(Errc::Unsupported, path + " was written by a later release; upgrade rqlited");
   UsersFile file{name, document["access"].text(), document["backup_name"].text()};
-  if (document["sha256"].text() != sha256_text(file.access)) return fail(corrupt);
+  if (document["sha256"].text() != sha256_of(file.access)) return fail(corrupt);
   return file;
 }
 

@@ -6,7 +6,6 @@
 #include <charconv>
 #include <memory>
 
-#include "archive/checksum.h"
 #include "base/assert.h"
 #include "base/go_text.h"
 #include "base/json_reader.h"
@@ -178,12 +177,6 @@ std::string encode(const pb::HistorySegment& segment) {
   RQ_ASSERT(ZSTD_isError(size) == 0);
   file.resize(size);
   return file;
-}
-
-std::string sha256_of(std::string_view bytes) {
-  archive::Sha256 sum;
-  sum.add(bytes);
-  return sum.value();
 }
 
 Result<Segment> decode_segment(TimelineId id, std::uint64_t number, std::string_view bytes, const std::string& source) {
