@@ -1,6 +1,5 @@
 #include "restore/history_service.h"
 
-#include "base/go_text.h"
 #include "base/json_tree.h"
 #include "base/log.h"
 #include "base/log_event.h"
@@ -16,13 +15,6 @@ using history::Archiver;
 
 constexpr auto kSyncTime = std::chrono::seconds(30);  // before and after a restore
 constexpr const char* kBusy = "too many requests are waiting for the history archive; retry later";
-
-pb::HistoryResponse response_of(int status, const JsonTree& tree) {
-  pb::HistoryResponse response;
-  response.set_status(static_cast<std::uint32_t>(status));
-  tree.write(*response.mutable_json());
-  return response;
-}
 
 // For the steps that precede the load.
 pb::HistoryResponse failure(const Error& error) { return history_refusal(history_status(error), error.text()); }
@@ -63,6 +55,13 @@ struct HistoryService::Target {
     tree["restored"]["timeline"] = id_text(timeline);
   }
 };
+
+pb::HistoryResponse response_of(int status, const JsonTree& tree) {
+  pb::HistoryResponse response;
+  response.set_status(static_cast<std::uint32_t>(status));
+  tree.write(*response.mutable_json());
+  return response;
+}
 
 int history_status(const Error& error) {
   switch (error.code) {

@@ -22,6 +22,7 @@
 namespace rq::restore {
 
 int history_status(const Error& error);  // of HTTP
+pb::HistoryResponse response_of(int status, const JsonTree& tree);
 // The effect is a field of the body, so that it also reaches the client through a follower of an earlier release.
 pb::HistoryResponse history_error(int status, std::string_view text, WriteEffect effect);
 // A failure that certainly left the database unchanged.

@@ -28,10 +28,7 @@ pb::HistoryResponse rebuild_response(const Result<Image>& image) {
       json_array(image->databases, [](const PlannedDatabase& one) { return '"' + one.listed.name + '"'; }));
   tree["users"] = image->users.has_value();
   tree["warnings"].set_raw(json_strings(image->warnings));
-  pb::HistoryResponse response;
-  response.set_status(200);
-  response.set_json(json_of(tree));
-  return response;
+  return response_of(200, tree);
 }
 
 }  // namespace

@@ -56,10 +56,7 @@ pb::HistoryResponse response_with(int status, std::string_view report, const Jso
   const JsonDocument document(report);
   for (const JsonField& field : document.fields())
     if (field.name != "file" && more.find(field.name) == nullptr) tree[field.name].set_raw(field.value.json());
-  pb::HistoryResponse response;
-  response.set_status(static_cast<std::uint32_t>(status));
-  response.set_json(json_of(tree));
-  return response;
+  return response_of(status, tree);
 }
 
 }  // namespace
