@@ -172,8 +172,7 @@ Result<FileRange> BoltFile::bucket_root(std::string_view bucket) const {
             },
             .last = {}};
   RQ_TRY(const FileRange root, page(root_));
-  RQ_TRY(const bool unused, visit_page(root, walk, 0));
-  (void)unused;
+  RQ_CHECK(visit_page(root, walk, 0));
   if (!found) return fail(Errc::NotFound, file_.path() + " has no bucket " + std::string(bucket));
   RQ_TRY(const std::string header, found->read(0, kPageHeader));
   const std::uint64_t id = little_endian(header.substr(0, 8));
@@ -189,8 +188,7 @@ Result<> BoltFile::walk(std::string_view bucket, std::string_view from, const Vi
               return visit(key, value);
             },
             .last = {}};
-  RQ_TRY(const bool unused, visit_page(root, walk, 0));
-  (void)unused;
+  RQ_CHECK(visit_page(root, walk, 0));
   return {};
 }
 

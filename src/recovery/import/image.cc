@@ -57,11 +57,7 @@ class WatchedInput final : public Input {
 };
 
 Result<std::unique_ptr<sql::Connection>> open_image(const std::string& vfs, const std::string& path) {
-  sql::OpenOptions options;
-  options.path = path;
-  options.vfs = vfs;
-  options.statements_cached = 0;
-  return sql::Connection::open(sql::Purpose::Writer, options);
+  return sql::Connection::open(sql::Purpose::Writer, {.path = path, .vfs = vfs, .statements_cached = 0});
 }
 
 Result<> copy_checked(io::Disk& disk, const SnapshotFile& file, const std::string& path, const Progress& progress) {
@@ -69,9 +65,7 @@ Result<> copy_checked(io::Disk& disk, const SnapshotFile& file, const std::strin
   const auto input = input_of(std::move(range));
   RQ_TRY(const auto out, disk.open(path, io::OpenMode::CreateNew));
   std::uint32_t crc = 0;
-  RQ_TRY(const std::uint64_t bytes,
-         copy_to(*input, *out, 0, progress, [&](std::string_view piece) { crc = crc32c(piece, crc); }));
-  (void)bytes;
+  RQ_CHECK(copy_to(*input, *out, 0, progress, [&](std::string_view piece) { crc = crc32c(piece, crc); }));
   if (file.crc32c && *file.crc32c != crc) return fail(Errc::Corrupt, file.path + " is damaged: checksum mismatch");
   return {};
 }
@@ -98,8 +92,7 @@ Result<> unpack_state(io::Disk& disk, const Snapshot& snapshot, const std::strin
   std::unique_ptr<Input> raw = std::make_unique<WatchedInput>(input_of(std::move(content)), crc);
   if (length > 0) {
     std::unique_ptr<Input> input = compressed ? gunzip(std::move(raw), source) : std::move(raw);
-    RQ_TRY(const std::uint64_t bytes, copy_to(*input, *out, 0, progress));
-    (void)bytes;
+    RQ_CHECK(copy_to(*input, *out, 0, progress));
   }
   for (std::uint64_t at = 0; at < rest.size();) {
     RQ_TRY(const std::string piece, rest.read_some(at, 256u << 10));
@@ -141,6 +134,12 @@ Result<> fold_in(const std::string& vfs, const std::string& path, const std::str
               wal + " does not match its database: " + error.detail);
 }
 
+Result<> remove_files(io::Disk& disk, const std::string& path, std::initializer_list<const char*> suffixes) {
+  for (const char* suffix : suffixes)
+    if (Result<> gone = disk.remove(path + suffix); !gone && gone.error().code != Errc::NotFound) return gone;
+  return {};
+}
+
 }  // namespace
 
 Result<> build_image(io::Disk& disk, const std::string& vfs, const Snapshot& snapshot, const std::string& path,
@@ -157,10 +156,7 @@ Result<> build_image(io::Disk& disk, const std::string& vfs, const Snapshot& sna
     RQ_CHECK(copy_checked(disk, wal, path + "-wal", progress));
     RQ_TRY(const bool any, check_wal(disk, path + "-wal", snapshot.wals_exact));
     if (any) RQ_CHECK(fold_in(vfs, path, wal.path));
-    for (const char* suffix : {"-wal", "-shm"}) {
-      if (const auto removed = disk.remove(path + suffix); !removed && removed.error().code != Errc::NotFound)
-        return removed;
-    }
+    RQ_CHECK(remove_files(disk, path, {"-wal", "-shm"}));
   }
   return {};
 }
@@ -201,20 +197,13 @@ Result<> settle_image(io::Disk& disk, const std::string& vfs, const std::string&
     RQ_TRY(const std::uint64_t left, wal->size());
     if (left != 0) return fail(Errc::Internal, path + "-wal could not be checkpointed");
   }
-  for (const char* suffix : {"-wal", "-shm"}) {
-    if (const auto removed = disk.remove(path + suffix); !removed && removed.error().code != Errc::NotFound)
-      return removed;
-  }
+  RQ_CHECK(remove_files(disk, path, {"-wal", "-shm"}));
   RQ_TRY(const auto file, disk.open(path, io::OpenMode::ReadWrite));
   return file->sync();
 }
 
 Result<> remove_image(io::Disk& disk, const std::string& path) {
-  for (const char* suffix : {"-wal", "-shm", ""}) {
-    if (const auto removed = disk.remove(path + suffix); !removed && removed.error().code != Errc::NotFound)
-      return removed;
-  }
-  return {};
+  return remove_files(disk, path, {"-wal", "-shm", ""});
 }
 
 }  // namespace rq::import

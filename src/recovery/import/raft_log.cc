@@ -111,8 +111,7 @@ Result<std::vector<Server>> decode_configuration(const FileRange& data) {
     RQ_TRY(const std::uint64_t count, reader.array_size());
     if (count > kServersMax) return data.corrupt("a configuration has too many members");
     for (std::uint64_t n = 0; n < count; ++n) {
-      RQ_TRY(Server server, read_server(reader, data));
-      servers.push_back(std::move(server));
+      RQ_TRY(servers.emplace_back(), read_server(reader, data));
     }
   }
   return servers;
@@ -135,15 +134,14 @@ Result<> ReferenceLog::find_ends() {
     RQ_TRY(const std::string bytes, term->read(0, 8));
     current_term_.value = big_endian(bytes);
   }
-  RQ_CHECK(file_.walk(kLogs, {}, [&](std::string_view key, const FileRange& value) -> Result<bool> {
+  return file_.walk(kLogs, {}, [&](std::string_view key, const FileRange& value) -> Result<bool> {
     RQ_TRY(const Index index, index_of(key, value));
     if (!index) return value.corrupt("a log entry has index 0");
     // A member that caught up by a snapshot keeps what it had before, and goes on behind the snapshot.
     if (!first_ || index != last_.next()) first_ = index;
     last_ = index;
     return true;
-  }));
-  return {};
+  });
 }
 
 Result<> ReferenceLog::read(Index from, const std::function<Result<>(const LogEntry&)>& visit) const {

@@ -3,7 +3,6 @@
 #include <sqlite3.h>
 
 #include <map>
-#include <vector>
 
 #include "base/assert.h"
 #include "command/command.pb.h"
@@ -138,11 +137,8 @@ class SqliteReplay final : public Replay {
 };
 
 Result<> SqliteReplay::attach() {
-  sql::OpenOptions options;
-  options.path = options_.path;
-  options.vfs = vfs_->name();
-  options.cache_kib = kCacheKib;
-  options.foreign_keys = options_.foreign_keys;
+  const sql::OpenOptions options{
+      .path = options_.path, .vfs = vfs_->name(), .cache_kib = kCacheKib, .foreign_keys = options_.foreign_keys};
   RQ_TRY(connection_, sql::Connection::open(sql::Purpose::Writer, options));
   sqlite3_limit(connection_->handle(), SQLITE_LIMIT_LENGTH, kLengthMax);
   RQ_CHECK(connection_->run("PRAGMA synchronous=OFF; PRAGMA journal_mode=WAL"));
@@ -216,8 +212,7 @@ Result<SqliteReplay::Went> SqliteReplay::run_statement(pb::Statement& statement,
     // Judged by the first statement of the text, as rqlite does.
     auto first = connection_->prepare(statement.sql());
     if (!first) {
-      RQ_TRY(Went unused, judge(first.error(), connection_->last_code()));
-      (void)unused;
+      RQ_CHECK(judge(first.error(), connection_->last_code()));
       return Went{true};
     }
     reads = reads || first->read_only();
@@ -298,8 +293,7 @@ Result<> SqliteReplay::load(const Command& command, const Progress& progress) {
   RQ_TRY(const auto input, read_load(command, what_));
   {
     RQ_TRY(const auto file, options_.disk->open(image, io::OpenMode::CreateNew));
-    RQ_TRY(const std::uint64_t bytes, copy_to(*input, *file, 0, progress));
-    (void)bytes;
+    RQ_CHECK(copy_to(*input, *file, 0, progress));
   }
   return exchange(image);
 }

@@ -5,8 +5,10 @@
 #include <set>
 #include <tuple>
 
+#include "base/go_text.h"
 #include "base/json_reader.h"
 #include "base/strings.h"
+#include "import/file_range.h"
 
 namespace rq::import {
 namespace {
@@ -23,19 +25,6 @@ Result<JsonDocument> read_json(io::Disk& disk, const std::string& path) {
 }
 
 std::uint64_t number_of(const JsonValue& value) { return value.as<std::uint64_t>().value_or(0); }
-
-// Of padded base64, exactly 8 bytes.
-std::optional<std::uint64_t> eight_bytes_of_base64(std::string_view text) {
-  constexpr std::string_view kLetters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-  if (text.size() != 12 || text[11] != '=') return std::nullopt;
-  std::uint64_t value = 0;
-  for (std::size_t i = 0; i < 11; ++i) {
-    const std::size_t digit = kLetters.find(text[i]);
-    if (digit == std::string_view::npos) return std::nullopt;
-    value = i < 10 ? value << 6 | digit : value << 4 | digit >> 2;
-  }
-  return value;
-}
 
 struct Meta {
   std::string id;
@@ -60,8 +49,9 @@ Result<Meta> meta_of(const JsonValue& json, const std::string& path) {
                             .raft_addr = server["Address"].text(),
                             .voter = number_of(server["Suffrage"]) == 0});
   if (const std::string crc = json["CRC"].text(); !crc.empty()) {
-    meta.crc64 = eight_bytes_of_base64(crc);
-    if (!meta.crc64) return fail(Errc::Corrupt, path + " has no valid CRC");
+    const std::string bytes = decode_base64(crc).value_or("");
+    if (bytes.size() != 8) return fail(Errc::Corrupt, path + " has no valid CRC");
+    meta.crc64 = big_endian(bytes);
   }
   return meta;
 }
@@ -149,8 +139,7 @@ Result<ReapPlan> read_plan(io::Disk& disk, const std::string& path) {
       plan.base = image.substr(0, image.find('/'));
       for (const JsonValue& wal : op["wals"].elements()) {
         if (!wal.is_string()) return fail(Errc::Corrupt, path + " contains an invalid path");
-        RQ_TRY(std::string name, last_parts(wal.c_str(), 2, path));
-        plan.wals.push_back(std::move(name));
+        RQ_TRY(plan.wals.emplace_back(), last_parts(wal.c_str(), 2, path));
       }
     } else if (type == "remove_all") {
       RQ_TRY(std::string name, last_parts(op["src"].text(), 1, path));
@@ -174,8 +163,7 @@ Result<> add_wals(io::Disk& disk, const std::string& dir, Snapshot& snapshot) {
   RQ_TRY(const std::vector<std::string> names, disk.list(dir));  // sorted
   for (const std::string& name : names) {
     if (!name.ends_with(".wal")) continue;
-    RQ_TRY(SnapshotFile wal, with_checksum(disk, dir + "/" + name));
-    snapshot.wals.push_back(std::move(wal));
+    RQ_TRY(snapshot.wals.emplace_back(), with_checksum(disk, dir + "/" + name));
   }
   return {};
 }
@@ -192,8 +180,7 @@ Result<Snapshot> begun_consolidation(io::Disk& disk, const std::string& folder, 
     if (name.starts_with(plan.base + "/")) continue;
     RQ_TRY(const bool there, disk.exists(folder + "/" + name));
     if (!there) continue;
-    RQ_TRY(SnapshotFile wal, with_checksum(disk, folder + "/" + name));
-    snapshot.wals.push_back(std::move(wal));
+    RQ_TRY(snapshot.wals.emplace_back(), with_checksum(disk, folder + "/" + name));
   }
   return snapshot;
 }

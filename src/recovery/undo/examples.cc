@@ -1,7 +1,6 @@
 #include "undo/examples.h"
 
 #include <string>
-#include <utility>
 
 namespace rq::undo {
 namespace {

@@ -12,8 +12,7 @@ template <class Message>
 Result<std::vector<replica::Member>> members_of(const Message& in) {
   std::vector<replica::Member> members;
   for (const pb::Member& one : in.members()) {
-    RQ_TRY(replica::Member member, replica::decode_member(one.SerializeAsString()));
-    members.push_back(std::move(member));
+    RQ_TRY(members.emplace_back(), replica::decode_member(one.SerializeAsString()));
   }
   return members;
 }
