@@ -444,7 +444,7 @@ void DiskLog::limit_segments(std::uint64_t bytes) {
 
 Result<> DiskLog::make_file(std::uint64_t capacity) {
   const std::string path = path_of(kSpareName);
-  if (auto removed = disk_.remove(path); !removed && removed.error().code != Errc::NotFound) return removed;
+  RQ_CHECK(io::remove_if_present(disk_, path));
   auto made = [&]() -> Result<> {
     RQ_TRY(const std::unique_ptr<io::File> file, disk_.open(path, io::OpenMode::CreateNew));
     RQ_CHECK(file->extend_with_zeros(capacity));
@@ -725,8 +725,7 @@ Result<> DiskLog::compact(Index first_kept, Index first_needed, std::uint64_t by
   // One that can't be removed stops it here, and is tried first the next time: a younger one without it would be a gap.
   if (dropped_.empty()) return {};
   while (!dropped_.empty()) {
-    if (const Result<> removed = disk_.remove(dropped_.front()); !removed && removed.error().code != Errc::NotFound)
-      return removed;
+    RQ_CHECK(io::remove_if_present(disk_, dropped_.front()));
     dropped_.pop_front();
   }
   return disk_.sync_dir(dir_);

@@ -179,8 +179,7 @@ Result<std::shared_ptr<http::UploadWriter>> ClientTransfers::begin_upload(const 
 
 void ClientTransfers::discard(const std::string& name) {
   workers_.post([this, name] {
-    const Result<> gone = disk_.remove(staging_dir_ + "/" + name);
-    if (!gone && gone.error().code != Errc::NotFound)
+    if (const Result<> gone = io::remove_if_present(disk_, staging_dir_ + "/" + name); !gone)
       log::warn("backup", "cannot remove a staged database file: " + gone.error().text());
   });
 }

@@ -8,7 +8,7 @@ Result<> Disk::link(const std::string& from, const std::string&) { return fail(E
 
 Result<> write_file_atomically(Disk& disk, const std::string& path, std::string_view bytes) {
   const std::string scratch = path + ".tmp";
-  if (auto removed = disk.remove(scratch); !removed && removed.error().code != Errc::NotFound) return removed;
+  RQ_CHECK(remove_if_present(disk, scratch));
   {
     RQ_TRY(const std::unique_ptr<File> file, disk.open(scratch, OpenMode::CreateNew));
     RQ_CHECK(file->write_at(0, bytes));
@@ -43,6 +43,11 @@ Result<std::string> read_file(Disk& disk, const std::string& path, std::size_t s
   RQ_TRY(const std::uint64_t size, file->size());
   if (size > size_max) return fail(Errc::TooLarge, path + " has " + std::to_string(size) + " bytes");
   return file->read_at(0, static_cast<std::size_t>(size));
+}
+
+Result<> remove_if_present(Disk& disk, const std::string& path) {
+  const Result<> removed = disk.remove(path);
+  return !removed && removed.error().code == Errc::NotFound ? Result<>() : removed;
 }
 
 Result<std::vector<std::string>> list_if_present(Disk& disk, const std::string& dir) {

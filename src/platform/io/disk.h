@@ -68,7 +68,8 @@ Result<> write_file_atomically(Disk& disk, const std::string& path, std::string_
 // once more.
 Result<> write_again(File& file, std::uint64_t begin, std::uint64_t end);
 Result<std::string> read_file(Disk& disk, const std::string& path, std::size_t size_max);
-// For these two, a missing directory is not an error. The second removes a directory that contains only files.
+// For these three, a missing file or directory is not an error. The last removes a directory that contains only files.
+Result<> remove_if_present(Disk& disk, const std::string& path);
 Result<std::vector<std::string>> list_if_present(Disk& disk, const std::string& dir);
 Result<> remove_with_files(Disk& disk, const std::string& dir);
 

@@ -45,7 +45,7 @@ class Vacuumed final : public Source {
     file_.reset();
     connection_.reset();
     for (const char* suffix : {"", "-journal"})
-      if (const Result<> gone = disk_.remove(path_ + suffix); !gone && gone.error().code != Errc::NotFound)
+      if (const Result<> gone = io::remove_if_present(disk_, path_ + suffix); !gone)
         log::warn("backup", "failed to remove the temporary copy: " + gone.error().text());
   }
   Result<Piece> next() override {

@@ -35,7 +35,7 @@ bool looks_encrypted(std::string_view head) {
 Upload::~Upload() {
   if (!file_) return;
   file_.reset();
-  if (const Result<> gone = options_.disk->remove(unfinished_path()); !gone && gone.error().code != Errc::NotFound)
+  if (const Result<> gone = io::remove_if_present(*options_.disk, unfinished_path()); !gone)
     log::warn("backup", "failed to remove the uploaded file: " + gone.error().text());
 }
 

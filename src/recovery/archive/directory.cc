@@ -146,11 +146,7 @@ class Directory final : public Storage {
   }
   static std::string scratch_name() { return kUnfinished + hex_text(SystemRng().next()); }
 
-  Result<> unlink(const std::string& name) {
-    const Result<> removed = disk_.remove(path(name));
-    if (removed || removed.error().code == Errc::NotFound) return {};
-    return removed;
-  }
+  Result<> unlink(const std::string& name) { return io::remove_if_present(disk_, path(name)); }
 
   // A missing directory may be a volume that is not mounted, so it does not count as empty.
   Result<std::vector<std::string>> all_names() {

@@ -13,10 +13,8 @@ namespace {
 
 Result<> remove_scratch_files(io::Disk& disk, const std::string& path) {
   for (const std::string_view suffix :
-       {sql::kWalSuffix, sql::kRollbackSuffix, sql::kSharedMemorySuffix, std::string_view()}) {
-    const Result<> removed = disk.remove(path + std::string(suffix));
-    if (!removed && removed.error().code != Errc::NotFound) return fail(removed.error());
-  }
+       {sql::kWalSuffix, sql::kRollbackSuffix, sql::kSharedMemorySuffix, std::string_view()})
+    RQ_CHECK(io::remove_if_present(disk, path + std::string(suffix)));
   return {};
 }
 

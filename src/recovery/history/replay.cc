@@ -46,11 +46,6 @@ class Stops final : public raft::Supervisor {
   const std::atomic<bool>& canceled_;
 };
 
-Result<> remove_if_present(io::Disk& disk, const std::string& path) {
-  const Result<> removed = disk.remove(path);
-  return !removed && removed.error().code == Errc::NotFound ? Result<>() : removed;
-}
-
 }  // namespace
 
 std::string describe(const Progress& progress) {
@@ -101,7 +96,7 @@ Result<> Replay::download() {
   io::Disk& disk = context_.disk;
   RQ_CHECK(disk.make_dirs(dir_));
   RQ_CHECK(executor::Executor::wipe(disk, dir_));  // an earlier replay may have used the directory
-  RQ_CHECK(remove_if_present(disk, image_));
+  RQ_CHECK(io::remove_if_present(disk, image_));
   RQ_TRY(const std::uint64_t free, disk.free_bytes(dir_));
   if (free < base_.bytes)
     return fail(Errc::NoSpace, "not enough disk space in " + context_.dir + ": " + friendly_size(base_.bytes) +

@@ -135,8 +135,7 @@ Result<> fold_in(const std::string& vfs, const std::string& path, const std::str
 }
 
 Result<> remove_files(io::Disk& disk, const std::string& path, std::initializer_list<const char*> suffixes) {
-  for (const char* suffix : suffixes)
-    if (Result<> gone = disk.remove(path + suffix); !gone && gone.error().code != Errc::NotFound) return gone;
+  for (const char* suffix : suffixes) RQ_CHECK(io::remove_if_present(disk, path + suffix));
   return {};
 }
 

@@ -557,9 +557,7 @@ Result<> Executor::forget_changes(io::Disk& disk, const std::string& dir) {
 Result<> Executor::wipe(io::Disk& disk, const std::string& dir) {
   RQ_CHECK(ledger::wipe(disk, ledger::paths_in(dir)));
   RQ_CHECK(forget_changes(disk, dir));
-  if (auto removed = disk.remove(dir + "/apply.attempt"); !removed && removed.error().code != Errc::NotFound)
-    return removed;
-  return {};
+  return io::remove_if_present(disk, dir + "/apply.attempt");
 }
 
 }  // namespace rq::executor

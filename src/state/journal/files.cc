@@ -128,8 +128,7 @@ Result<std::shared_ptr<Segment>> Files::create_segment(const SegmentHeader& head
   auto segment = std::make_shared<Segment>();
   segment->path = path_of(header.after);
   // One that a crash left may have an old error to tell.
-  if (auto removed = options_.disk->remove(segment->path); !removed && removed.error().code != Errc::NotFound)
-    return fail(removed.error());
+  RQ_CHECK(io::remove_if_present(*options_.disk, segment->path));
   RQ_TRY(segment->file, options_.disk->open(segment->path, io::OpenMode::CreateNew));
   const auto bytes = encode(header);
   RQ_CHECK(segment->file->write_at(0, {bytes.data(), bytes.size()}));

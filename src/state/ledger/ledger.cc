@@ -148,8 +148,7 @@ Result<std::unique_ptr<Ledger>> Ledger::create(io::Disk& disk, std::string path,
 Result<std::shared_ptr<io::File>> Ledger::put_in_place(std::string_view bytes) {
   const std::string fresh = path_ + ".new";
   // One that was left half made may have an old error to tell.
-  if (auto removed = disk_.remove(fresh); !removed && removed.error().code != Errc::NotFound)
-    return fail(removed.error());
+  RQ_CHECK(io::remove_if_present(disk_, fresh));
   RQ_TRY(std::shared_ptr<io::File> file, disk_.open(fresh, io::OpenMode::CreateNew));
   RQ_CHECK(file->write_at(0, bytes));
   RQ_CHECK(file->sync());

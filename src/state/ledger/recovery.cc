@@ -35,11 +35,6 @@ std::string empty_database() {
   return page;
 }
 
-Result<> remove_if_there(io::Disk& disk, const std::string& path) {
-  if (auto removed = disk.remove(path); !removed && removed.error().code != Errc::NotFound) return removed;
-  return {};
-}
-
 // The index of the WAL must be built anew. The file stays: readers of other programs that outlived us go on using it
 // (walformat.html section 2.1: both copies of the header, 48 bytes each; one that doesn't match its checksum makes
 // SQLite build the index again, under its locks and in the same file).
@@ -53,8 +48,8 @@ Result<> void_index(io::Disk& disk, const std::string& path) {
 }
 
 Result<> create_database(io::Disk& disk, const Paths& paths) {
-  RQ_CHECK(remove_if_there(disk, paths.wal));
-  RQ_CHECK(remove_if_there(disk, paths.shm));
+  RQ_CHECK(io::remove_if_present(disk, paths.wal));
+  RQ_CHECK(io::remove_if_present(disk, paths.shm));
   return io::write_file_atomically(disk, paths.database, empty_database());
 }
 
@@ -174,8 +169,8 @@ Result<> finish_install(io::Disk& disk, const Paths& paths) {
   if (bytes.size() < kLineBytes) return fail(Errc::Corrupt, paths.install + " is truncated");
   RQ_TRY(const Line line, decode(std::string_view(bytes).substr(0, kLineBytes)));
   const std::string image = bytes.substr(kLineBytes);
-  RQ_CHECK(remove_if_there(disk, paths.wal));
-  RQ_CHECK(remove_if_there(disk, paths.shm));
+  RQ_CHECK(io::remove_if_present(disk, paths.wal));
+  RQ_CHECK(io::remove_if_present(disk, paths.shm));
   // The WAL must be gone for good before the image is there under the name it belonged to.
   RQ_CHECK(disk.sync_dir(paths.dir));
   if (auto renamed = disk.rename(image, paths.database); !renamed && renamed.error().code != Errc::NotFound)
@@ -267,13 +262,13 @@ Result<> install(io::Disk& disk, const Paths& paths, const std::string& image, c
 }
 
 Result<> wipe(io::Disk& disk, const Paths& paths) {
-  RQ_CHECK(remove_if_there(disk, paths.install));
+  RQ_CHECK(io::remove_if_present(disk, paths.install));
   // The database goes first: without it and with a ledger, recover() refuses; without a ledger it starts anew.
-  RQ_CHECK(remove_if_there(disk, paths.database));
+  RQ_CHECK(io::remove_if_present(disk, paths.database));
   RQ_CHECK(disk.sync_dir(paths.dir));
-  RQ_CHECK(remove_if_there(disk, paths.wal));
-  RQ_CHECK(remove_if_there(disk, paths.shm));
-  RQ_CHECK(remove_if_there(disk, paths.ledger));
+  RQ_CHECK(io::remove_if_present(disk, paths.wal));
+  RQ_CHECK(io::remove_if_present(disk, paths.shm));
+  RQ_CHECK(io::remove_if_present(disk, paths.ledger));
   return disk.sync_dir(paths.dir);
 }
 

@@ -56,7 +56,7 @@ Result<std::optional<std::string>> read_quarantine_mark(io::Disk& disk, const st
 }
 
 Result<> remove_quarantine_mark(io::Disk& disk, const std::string& dir) {
-  if (auto removed = disk.remove(mark_path(dir)); !removed && removed.error().code != Errc::NotFound) return removed;
+  RQ_CHECK(io::remove_if_present(disk, mark_path(dir)));
   return disk.sync_dir(dir);
 }
 
@@ -64,7 +64,7 @@ Result<> write_copy_mark(io::Disk& disk, const std::string& dir, const std::vect
   std::string text;
   for (const RaftId source : sources) text += std::to_string(source.value) + "\n";
   if (!text.empty()) return io::write_file_atomically(disk, copy_path(dir), text);
-  if (auto removed = disk.remove(copy_path(dir)); !removed && removed.error().code != Errc::NotFound) return removed;
+  RQ_CHECK(io::remove_if_present(disk, copy_path(dir)));
   return disk.sync_dir(dir);
 }
 
