@@ -53,9 +53,7 @@ const char* name_of(TransactionFacts::State state) {
 
 // A transaction's key is a hash of its ticket, so this much of it lets nobody use the transaction.
 std::string name_of(const TransactionFacts& transaction) {
-  std::uint64_t bits = 0;
-  for (const char byte : transaction.key.substr(0, sizeof bits)) bits = bits << 8U | static_cast<unsigned char>(byte);
-  return "t" + hex_text(bits);
+  return "t" + hex_text(big_endian(transaction.key.substr(0, 8)));
 }
 
 void put_totals(const Statements& statements, const sql::Redactor& redact, pb::LookResponse& out) {

@@ -16,13 +16,6 @@ constexpr const char* kForms =
 
 tl::unexpected<Error> invalid(const std::string& why) { return fail(Errc::BadRequest, "invalid -backup: " + why); }
 
-// Removes the text up to and including the first separator, and returns what preceded the separator.
-std::string take_until(std::string_view& text, char separator) {
-  std::string taken(text.substr(0, text.find(separator)));
-  text.remove_prefix(std::min(taken.size() + 1, text.size()));
-  return taken;
-}
-
 bool is_name(std::string_view text) {
   return !text.empty() &&
          lower_case(text).find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789._-") == std::string::npos;
@@ -36,7 +29,7 @@ Result<BackupLocation> directory_at(const std::string& path) {
 
 Result<> take_parameters(std::string_view query, BackupLocation& location) {
   while (!query.empty()) {
-    const std::string key = take_until(query, '=');
+    const std::string key(take_until(query, '='));
     RQ_TRY(const std::string value, percent_decode(take_until(query, '&')));
     const bool is_for_s3 = key == "region" || (key == "force_path_style" && (value == "true" || value == "false"));
     const bool is_known = key == "endpoint" || (location.type == "s3" && is_for_s3);
@@ -104,7 +97,7 @@ Result<BackupLocation> parse_backup_location(std::string_view text) {
     return invalid(std::string("unknown kind of location; ") + kForms);
 
   BackupLocation location{.type = scheme == "gs" ? "gcs" : scheme};
-  const std::string place = take_until(text, '?');
+  const std::string place(take_until(text, '?'));
   std::string_view rest = place;
   for (const char* const key : scheme == "azure" ? std::vector{"account", "container"} : std::vector{"bucket"}) {
     location.sub[key] = take_until(rest, '/');

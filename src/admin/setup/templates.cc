@@ -107,8 +107,7 @@ Result<std::string> with_values(std::string_view file, const Values& values) {
   std::string out;
   std::map<std::string, int> found;
   while (!file.empty()) {
-    const std::string_view line = file.substr(0, file.find('\n'));
-    file.remove_prefix(std::min(line.size() + 1, file.size()));
+    const std::string_view line = take_until(file, '\n');
     const std::size_t separator = line.find_first_of("=:");
     const auto value = values.find(std::string(trimmed(line.substr(0, separator))));
     const bool is_whole = std::ranges::count(line, '[') == std::ranges::count(line, ']');

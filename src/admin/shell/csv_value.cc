@@ -57,12 +57,6 @@ bool needs_no_quotes(std::string_view text) {
 
 }  // namespace
 
-std::string in_quotes(std::string_view text, char quote) {
-  std::string out(1, quote);
-  for (const char c : text) out.append(c == quote ? 2 : 1, c);
-  return out + quote;
-}
-
 CsvValue csv_value(std::string field, bool quoted, const CsvDialect& dialect) {
   if (field == dialect.null_text && (!quoted || dialect.quoted_null)) return {std::move(field), Kind::Null, quoted};
   if (!dialect.exact || quoted) return {std::move(field), Kind::Text, quoted};
@@ -84,7 +78,7 @@ std::string exact_csv_field(const Json& value) {
         return value.text().starts_with('-') ? "-9e999" : "9e999";
       return value.text();
     case Json::Kind::String:
-      return needs_no_quotes(value.text()) ? value.text() : in_quotes(value.text(), '"');
+      return needs_no_quotes(value.text()) ? value.text() : enclosed(value.text(), '"');
     case Json::Kind::Array: {
       std::string bytes;
       for (const Json& element : value.elements()) bytes += static_cast<char>(std::stoi(element.text()));

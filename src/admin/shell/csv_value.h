@@ -40,7 +40,4 @@ CsvValue csv_value(std::string field, bool quoted, const CsvDialect& dialect);
 // `value` is a cell of a response to a request with `exact` and `blob_array`.
 std::string exact_csv_field(const Json& value);
 
-// Doubles each `quote` within the text, as CSV and SQL do.
-std::string in_quotes(std::string_view text, char quote);
-
 }  // namespace rq::shell

@@ -4,7 +4,6 @@
 #include <array>
 
 #include "base/hex.h"
-#include "shell/csv_value.h"
 #include "sql/captured_tables.h"
 #include "sql/module_declaration.h"
 
@@ -15,7 +14,7 @@ constexpr std::array<std::string_view, 5> kModulesWithoutData = {"dbstat", "fts3
                                                                  "sqlite_dbpage"};
 
 std::string column_count(std::string_view table) {
-  return "(SELECT count(*) FROM pragma_table_info(" + in_quotes(table, '\'') + "))";
+  return "(SELECT count(*) FROM pragma_table_info(" + sql::text_literal(table) + "))";
 }
 
 // A node has a header of 4 bytes, of which the last is the number of its cells (at most 51). A cell has a rowid of 8

@@ -265,7 +265,7 @@ Result<> Session::CsvImport::take_header(const std::string& place) {
 Result<> Session::CsvImport::take_exact_header(const std::string& place) {
   std::vector<std::string> generated;
   if (target_.exists && row_.size() > 1) {
-    const std::string sql = "SELECT name FROM pragma_table_xinfo(" + in_quotes(options_.table, '\'') +
+    const std::string sql = "SELECT name FROM pragma_table_xinfo(" + sql::text_literal(options_.table) +
                             ") WHERE hidden > 1";
     RQ_TRY(const Json result, session_.own_query(sql, "db/query?level=weak&q=" + query_escaped(sql)));
     for (const Json& row : result["values"].elements())
@@ -330,7 +330,7 @@ std::vector<TableColumn> Session::CsvImport::columns_of_fields() const {
 // SQLite's message names no column. An INSERT causes it only with a rowid that is not an integer.
 Error Session::CsvImport::with_column(Error problem) const {
   if (!problem.text().ends_with("datatype mismatch")) return problem;
-  const std::string table = in_quotes(options_.table, '\'');
+  const std::string table = sql::text_literal(options_.table);
   const std::string sql = "SELECT name FROM pragma_table_info(" + table +
                           ") WHERE pk AND 'pk' NOT IN (SELECT origin FROM pragma_index_list(" + table + "))";
   const Result<Json> result = session_.own_query(sql, "db/query?level=weak&q=" + query_escaped(sql));

@@ -7,6 +7,7 @@
 
 #include "base/go_text.h"
 #include "base/hex.h"
+#include "base/strings.h"
 #include "base/utf8.h"
 #include "shell/csv_value.h"
 #include "shell/tree.h"
@@ -82,7 +83,7 @@ std::string csv_field(const std::string& field) {
   const bool lead = field.find_first_of(" \t\n\v\f\r") == 0 || field.starts_with("\xC2\x85") ||
                     field.starts_with("\xC2\xA0");
   if (!lead && field != "\\." && field.find_first_of(",\"\r\n") == std::string::npos) return field;
-  return in_quotes(field, '"');
+  return enclosed(field, '"');
 }
 
 std::string separated_text(const Rows& rows, const Cells& cells, bool headers, char separator, bool quoted) {
@@ -301,7 +302,7 @@ std::string sql_literal(const Json& value) {
       return value.text();
     case Json::Kind::String:
       if (value.text().find('\0') != std::string::npos) return "CAST(x'" + hex_of(value.text()) + "' AS TEXT)";
-      return in_quotes(value.text(), '\'');
+      return enclosed(value.text(), '\'');
     case Json::Kind::Boolean:
     case Json::Kind::Array:
     case Json::Kind::Object:  // an exact BLOB
@@ -311,9 +312,9 @@ std::string sql_literal(const Json& value) {
 }
 
 std::string insert_text(const Rows& rows, const std::string& table) {
-  std::string head = "INSERT INTO " + in_quotes(table, '"') + "(";
+  std::string head = "INSERT INTO " + enclosed(table, '"') + "(";
   for (std::size_t i = 0; i < rows.columns.size(); ++i)
-    head.append(i > 0 ? "," : "").append(in_quotes(rows.columns[i], '"'));
+    head.append(i > 0 ? "," : "").append(enclosed(rows.columns[i], '"'));
   head += ") VALUES(";
   std::string out;
   for (const auto& row : rows.values) {

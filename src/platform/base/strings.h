@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/assert.h"
 #include "base/result.h"
 
 namespace rq {
@@ -49,6 +50,13 @@ std::string joined(const Strings& strings, std::string_view separator = ", ") {
   return out;
 }
 
+// Doubles each `quote` within the text, as CSV and SQL do.
+inline std::string enclosed(std::string_view text, char quote) {
+  std::string out(1, quote);
+  for (const char c : text) out.append(c == quote ? 2 : 1, c);
+  return out + quote;
+}
+
 // "1 row", "2 rows"
 inline std::string counted_text(std::uint64_t count, const std::string& noun) {
   return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
@@ -65,7 +73,8 @@ std::optional<Number> to_number(std::string_view text, auto... base) {
 }
 
 // The number that up to 8 bytes encode, with the most significant one first.
-constexpr std::uint64_t big_endian(std::string_view bytes) {
+inline std::uint64_t big_endian(std::string_view bytes) {
+  RQ_ASSERT(bytes.size() <= 8);
   std::uint64_t number = 0;
   for (const char byte : bytes) number = (number << 8U) | static_cast<unsigned char>(byte);
   return number;

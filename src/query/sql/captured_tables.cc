@@ -6,6 +6,7 @@
 #include <span>
 
 #include "base/letters.h"
+#include "base/strings.h"
 
 namespace rq::sql {
 namespace {
@@ -44,12 +45,6 @@ bool is_shadow_table(sqlite3* db, const std::string& name, std::size_t length) {
       suffix.find_first_not_of("0123456789", kVectors.size()) == std::string::npos)
     return true;
   return rq_is_shadow_table_of(db, owner.c_str(), name.c_str()) != 0;
-}
-
-std::string enclosed(std::string_view text, char quote) {
-  std::string out(1, quote);
-  for (const char c : text) out.append(c == quote ? 2 : 1, c);
-  return out + quote;
 }
 
 }  // namespace

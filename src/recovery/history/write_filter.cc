@@ -93,8 +93,7 @@ Result<WriteFilter> WriteFilter::make(Options options) {
   WriteFilter filter;
   std::size_t count = 0;
   for (std::string_view rest = options.text; !rest.empty();) {
-    const std::string_view statement = rest.substr(0, rest.find(';'));
-    rest.remove_prefix(std::min(statement.size() + 1, rest.size()));
+    const std::string_view statement = take_until(rest, ';');
     Words words;
     for (const std::string& word : words_of(statement)) {
       if (++count > kWordsMax) return fail(Errc::BadRequest, "the text has more than 500 words; search for a part");

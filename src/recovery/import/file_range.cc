@@ -53,11 +53,4 @@ std::uint64_t little_endian(std::string_view bytes) {
   return value;
 }
 
-std::uint64_t big_endian(std::string_view bytes) {
-  RQ_ASSERT(bytes.size() <= 8);
-  std::uint64_t value = 0;
-  for (const char byte : bytes) value = value << 8 | static_cast<unsigned char>(byte);
-  return value;
-}
-
 }  // namespace rq::import

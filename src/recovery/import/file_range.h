@@ -38,8 +38,7 @@ class FileRange {
   std::uint64_t offset_ = 0, size_ = 0;
 };
 
-// Numbers in byte strings that were checked for their length.
+// The number in a byte string that was checked for its length.
 std::uint64_t little_endian(std::string_view bytes);  // of up to 8 bytes
-std::uint64_t big_endian(std::string_view bytes);
 
 }  // namespace rq::import

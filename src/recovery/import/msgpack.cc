@@ -1,5 +1,7 @@
 #include "import/msgpack.h"
 
+#include "base/strings.h"
+
 namespace rq::import {
 namespace {
 

@@ -1,5 +1,6 @@
 #include "import/raft_log.h"
 
+#include "base/strings.h"
 #include "import/msgpack.h"
 
 namespace rq::import {

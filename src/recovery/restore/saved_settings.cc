@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/strings.h"
 #include "executor/database_settings.h"
 #include "executor/settings.h"
 
@@ -40,8 +41,7 @@ std::string settings_label(const ledger::Registers& registers) {
 SavedSettings parse_settings_label(std::string_view label) {
   SavedSettings settings;
   while (!label.empty()) {
-    const std::string item(label.substr(0, label.find(',')));
-    label.remove_prefix(std::min(label.size(), item.size() + 1));
+    const std::string item(take_until(label, ','));
     if (is_setting(item))
       settings.pragmas.push_back(std::string(kPragma) + item);
     else
