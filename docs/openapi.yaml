@@ -1182,7 +1182,7 @@ paths:
     get:
       operationId: getConsistency
       summary: Show whether the replicas are identical
-      externalDocs: {url: "reference/http.md#dbproof"}
+      externalDocs: {url: "operate/monitoring.md#consistency-checks"}
       tags: [cluster]
       x-permissions: [[status]]
       parameters:
