@@ -93,7 +93,8 @@ inline constexpr auto kTable = std::to_array<Row>({
     {"leader_distant", Warning,
      "Another voter is [much closer to a quorum](../guarantees.md#distant-nodes) than the leader"},
     {"lock_holder", Warning,
-     "In the last minute, writers waited for a transaction that had [held its locks](slow-periods.md) for 1.5 seconds"},
+     "In the last minute, writers waited for a transaction that had "
+     "[held its locks](../operate/monitoring.md#explain-a-slow-period) for 1.5 seconds"},
     {"row_locks_unused", Warning,
      "Row locks are on, but a transaction has found that the [schema prevents them](locking.md#what-stays-serial)"},
     {"changing", Warning, "A database is being created or dropped"},
