@@ -12,6 +12,7 @@
 
 #include "base/go_text.h"
 #include "base/strings.h"
+#include "base/utf8.h"
 #include "command/packed_parameters.h"
 
 namespace rq::http {
@@ -19,30 +20,14 @@ namespace {
 
 // Invalid UTF-8 becomes U+FFFD, one for each bad byte, as rqlite v10's JSON reader does.
 std::string valid_utf8(std::string_view text) {
-  const auto byte = [&](std::size_t i) { return i < text.size() ? static_cast<unsigned char>(text[i]) : 0u; };
-  const auto follows = [&](std::size_t i) { return (byte(i) & 0xc0) == 0x80; };
+  if (is_utf8(text)) return std::string(text);
   std::string out;
   out.reserve(text.size());
-  for (std::size_t i = 0; i < text.size();) {
-    const unsigned first = byte(i);
-    std::size_t length = 0;
-    if (first < 0x80)
-      length = 1;
-    else if (first >= 0xc2 && first <= 0xdf && follows(i + 1))
-      length = 2;
-    else if (first >= 0xe0 && first <= 0xef && follows(i + 1) && follows(i + 2) &&
-             !(first == 0xe0 && byte(i + 1) < 0xa0) && !(first == 0xed && byte(i + 1) > 0x9f))
-      length = 3;
-    else if (first >= 0xf0 && first <= 0xf4 && follows(i + 1) && follows(i + 2) && follows(i + 3) &&
-             !(first == 0xf0 && byte(i + 1) < 0x90) && !(first == 0xf4 && byte(i + 1) > 0x8f))
-      length = 4;
-    if (length == 0) {
-      out += "\xef\xbf\xbd";
-      ++i;
-    } else {
-      out.append(text, i, length);
-      i += length;
-    }
+  while (!text.empty()) {
+    const std::string_view sequence = text.substr(0, code_point(text).second);
+    const bool valid = is_utf8(sequence);
+    out += valid ? sequence : "\xef\xbf\xbd";
+    text.remove_prefix(valid ? sequence.size() : 1);
   }
   return out;
 }
@@ -306,12 +291,8 @@ class Handler {
 void mend_surrogates(std::string& body) {
   const auto unit = [&](std::size_t at) -> int {
     if (at + 6 > body.size() || body[at] != '\\' || body[at + 1] != 'u') return -1;
-    int value = 0;
-    for (std::size_t i = at + 2; i < at + 6; ++i) {
-      if (!is_hex(body[i])) return -1;
-      value = value * 16 + hex_value(body[i]);
-    }
-    return value;
+    const auto value = to_number<std::uint16_t>(std::string_view(body).substr(at + 2, 4), 16);
+    return value ? *value : -1;
   };
   for (std::size_t at = body.find("\\"); at != std::string::npos; at = body.find("\\", at)) {
     const int first = unit(at);
