@@ -30,28 +30,6 @@ bool asks_state_and_closes(const std::vector<Request>& requests) {
          requests[2].type == Request::Type::Close;
 }
 
-std::string_view name_of(Request::Type type) {
-  switch (type) {
-    case Request::Type::Execute:
-      return "execute";
-    case Request::Type::Batch:
-      return "batch";
-    case Request::Type::Sequence:
-      return "sequence";
-    case Request::Type::Describe:
-      return "describe";
-    case Request::Type::StoreSql:
-      return "store_sql";
-    case Request::Type::CloseSql:
-      return "close_sql";
-    case Request::Type::GetAutocommit:
-      return "get_autocommit";
-    case Request::Type::Close:
-      return "close";
-  }
-  return {};
-}
-
 bool has_steps(Request::Type type) { return type == Request::Type::Execute || type == Request::Type::Batch; }
 
 Outcome outcome_of(session::Outcome&& executed, bool want_rows) {
@@ -121,7 +99,7 @@ void append_result(Rope& out, const Answer& answer) {
 
 void append_response(Rope& out, const Answer& answer) {
   out.append("{\"type\":\"");
-  out.append(name_of(answer.type));
+  out.append(kRequestNames[static_cast<std::size_t>(answer.type)]);
   out.append("\"");
   if (has_steps(answer.type) || answer.type == Request::Type::Describe) {
     out.append(",\"result\":");

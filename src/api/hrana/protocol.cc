@@ -3,7 +3,6 @@
 #include <rapidjson/document.h>
 
 #include <algorithm>
-#include <array>
 #include <charconv>
 #include <limits>
 #include <string_view>
@@ -178,26 +177,11 @@ Result<std::vector<Step>> read_steps(const Json* batch) {
   return out;
 }
 
-struct NamedType {
-  std::string_view name;
-  Request::Type type;
-};
-constexpr std::array kTypes = {
-    NamedType{"execute", Request::Type::Execute},
-    NamedType{"batch", Request::Type::Batch},
-    NamedType{"sequence", Request::Type::Sequence},
-    NamedType{"describe", Request::Type::Describe},
-    NamedType{"store_sql", Request::Type::StoreSql},
-    NamedType{"close_sql", Request::Type::CloseSql},
-    NamedType{"get_autocommit", Request::Type::GetAutocommit},
-    NamedType{"close", Request::Type::Close},
-};
-
 Result<Request> read_request(const Json& json) {
   RQ_TRY(const std::string_view name, type_of(json, "a request"));
-  const auto at = std::ranges::find(kTypes, name, &NamedType::name);
-  if (at == kTypes.end()) return wrong("unknown request type \"" + std::string(name) + "\"");
-  Request out{.type = at->type};
+  const auto at = std::ranges::find(kRequestNames, name);
+  if (at == kRequestNames.end()) return wrong("unknown request type \"" + std::string(name) + "\"");
+  Request out{.type = static_cast<Request::Type>(at - kRequestNames.begin())};
   switch (out.type) {
     case Request::Type::Execute: {
       RQ_TRY(Statement statement, read_statement(member(json, "stmt")));

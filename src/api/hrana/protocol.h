@@ -2,6 +2,7 @@
 // are absent or null have their defaults; unknown ones are ignored. Pure.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -53,6 +54,11 @@ struct Request {
   Sql sql;  // of all others
 };
 
+// The names in the protocol, in the order of Request::Type.
+inline constexpr auto kRequestNames = std::to_array<std::string_view>(
+    {"execute", "batch", "sequence", "describe", "store_sql", "close_sql", "get_autocommit", "close"});
+static_assert(kRequestNames.size() == static_cast<std::size_t>(Request::Type::Close) + 1);
+
 struct Body {
   std::string baton;  // empty: a new stream
   std::vector<Request> requests;
@@ -61,6 +67,16 @@ struct Body {
 // What a path takes: /v2/pipeline and /v3/pipeline; /v3/cursor; /v1/execute; /v1/batch. The latter three give one
 // request.
 enum class Form : std::uint8_t { Pipeline, Cursor, Execute, Batch };
+
+struct Path {
+  std::string_view path;
+  Form form;
+  int version;
+};
+inline constexpr Path kPaths[] = {
+    {"/v2/pipeline", Form::Pipeline, 2}, {"/v3/pipeline", Form::Pipeline, 3}, {"/v3/cursor", Form::Cursor, 3},
+    {"/v1/execute", Form::Execute, 1},   {"/v1/batch", Form::Batch, 1},
+};
 
 // Errc::BadRequest with the text for the client: nothing of the body is to be run.
 Result<Body> parse(std::string_view body, Form form);

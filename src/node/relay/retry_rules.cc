@@ -25,14 +25,6 @@ constexpr std::size_t kExpandedBytesMax = 4U << 20;  // with each use of a store
 
 std::string_view route_of(const http::Target& target) { return http::without_database(target.path); }
 
-std::optional<hrana::Form> libsql_form_of(std::string_view route) {
-  if (route == "/v2/pipeline" || route == "/v3/pipeline") return hrana::Form::Pipeline;
-  if (route == "/v3/cursor") return hrana::Form::Cursor;
-  if (route == "/v1/execute") return hrana::Form::Execute;
-  if (route == "/v1/batch") return hrana::Form::Batch;
-  return std::nullopt;
-}
-
 // The SQL strings of a request, in order.
 struct Scripts {
   std::vector<std::string> texts;
@@ -64,7 +56,8 @@ std::optional<Scripts> libsql_scripts(std::string_view body, hrana::Form form) {
 std::optional<Scripts> scripts_of(const http::Request& request, const http::Target& target) {
   if (request.body.size() > kParsedBytesMax) return std::nullopt;
   const std::string_view route = route_of(target);
-  if (const std::optional<hrana::Form> form = libsql_form_of(route)) return libsql_scripts(request.body, *form);
+  for (const hrana::Path& libsql : hrana::kPaths)
+    if (route == libsql.path) return libsql_scripts(request.body, libsql.form);
   const bool of_session = route == "/db/session", mixed = route.starts_with("/db/request");
   if (!of_session && !mixed && !route.starts_with("/db/query") && !route.starts_with("/db/execute"))
     return std::nullopt;

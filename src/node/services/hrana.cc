@@ -26,6 +26,7 @@ namespace rq::services {
 namespace {
 
 using hrana::Form;
+using hrana::Path;
 using transport::CallType;
 
 // Exactly this: with a charset the client for TypeScript doesn't read errors.
@@ -38,16 +39,6 @@ constexpr std::string_view kPreflight =
     "Access-Control-Max-Age: 86400\r\n";
 constexpr std::string_view kNotYet =
     "libSQL clients are not supported until all nodes of the cluster are upgraded; nothing was executed";
-
-struct Path {
-  std::string_view path;
-  Form form;
-  int version;
-};
-constexpr Path kPaths[] = {
-    {"/v2/pipeline", Form::Pipeline, 2}, {"/v3/pipeline", Form::Pipeline, 3}, {"/v3/cursor", Form::Cursor, 3},
-    {"/v1/execute", Form::Execute, 1},   {"/v1/batch", Form::Batch, 1},
-};
 
 hrana::BatonKeys baton_keys(const cluster::View& view) {
   const replica::ClusterSecret keys = view.keys();
@@ -96,7 +87,7 @@ class Hrana final : public Part {
       around_->api.respond(exchange, status, kJson, hrana::refusal(status, why, code).body.to_string(),
                            busy ? http::kRetryAfter : "");
     };
-    for (const Path& path : kPaths)
+    for (const Path& path : hrana::kPaths)
       around.api.add({std::string(path.path),
                       http::Match::Exact,
                       {"POST"},
