@@ -35,12 +35,11 @@ struct Attempt : std::enable_shared_from_this<Attempt> {
                    [self = shared_from_this()](const Result<std::string>& answer) { self->answered(answer); });
   }
   void answered(const Result<std::string>& answer) {
-    if (!answer) return done(fail(answer.error()));
-    pb::JoinResponse response;
-    if (!response.ParseFromString(*answer)) return done(fail(Errc::Internal, "malformed RPC response"));
-    if (response.joined()) return done(response.cluster_id());
-    if (response.leader_addr().empty()) return done(fail(Errc::BadRequest, "no leader"));
-    ask(response.leader_addr());
+    const auto response = parse_response<pb::JoinResponse>(answer);
+    if (!response) return done(fail(response.error()));
+    if (response->joined()) return done(response->cluster_id());
+    if (response->leader_addr().empty()) return done(fail(Errc::BadRequest, "no leader"));
+    ask(response->leader_addr());
   }
 };
 

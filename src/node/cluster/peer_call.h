@@ -51,6 +51,15 @@ inline void answer(const std::shared_ptr<transport::Responder>& responder, const
   responder->reply(result ? Result<std::string>(std::string()) : fail(result.error()));
 }
 
+// The response to a call, or the error of the call. `malformed` is the error if the response cannot be parsed.
+template <class Message>
+Result<Message> parse_response(const Result<std::string>& bytes, Errc malformed = Errc::Internal) {
+  if (!bytes) return fail(bytes.error());
+  Message message;
+  if (!message.ParseFromString(*bytes)) return fail(malformed, "malformed RPC response");
+  return message;
+}
+
 // A call whose answer the caller waits for.
 template <class Message>
 std::future<Result<std::string>> ask(transport::Transport& transport, const std::string& addr, transport::CallType type,

@@ -5,6 +5,7 @@
 #include "backup/upload.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "cluster/peer_call.h"
 #include "executor/settings.h"
 #include "replica/holds.h"
 #include "store/data_version.h"
@@ -259,12 +260,10 @@ class RemoteBackup final : public ByteSource, public std::enable_shared_from_thi
     message.set_number(number_++);
     transport_.call(addr_, CallType::BackupRead, message.SerializeAsString(), clock_.now() + timeout_,
                     [self = shared_from_this(), done = std::move(done)](const Result<std::string>& response) {
-                      pb::BackupReadResponse answer;
-                      if (!response) return done(fail(response.error()));
-                      if (!answer.ParseFromString(*response))
-                        return done(fail(Errc::Corrupt, "malformed RPC response"));
-                      self->over_ = answer.last();
-                      done(Piece{std::move(*answer.mutable_data()), answer.last()});
+                      auto answer = cluster::parse_response<pb::BackupReadResponse>(response, Errc::Corrupt);
+                      if (!answer) return done(fail(answer.error()));
+                      self->over_ = answer->last();
+                      done(Piece{std::move(*answer->mutable_data()), answer->last()});
                     });
   }
 
@@ -285,12 +284,11 @@ void open_remote_backup(transport::Transport& transport, const Clock& clock, con
                         ClientTransfers::Opened done) {
   transport.call(addr, CallType::BackupOpen, message.SerializeAsString(), clock.now() + timeout,
                  [&transport, &clock, addr, timeout, done = std::move(done)](const Result<std::string>& response) {
-                   pb::BackupOpenResponse answer;
-                   if (!response) return done(fail(response.error()));
-                   if (!answer.ParseFromString(*response)) return done(fail(Errc::Corrupt, "malformed RPC response"));
+                   const auto answer = cluster::parse_response<pb::BackupOpenResponse>(response, Errc::Corrupt);
+                   if (!answer) return done(fail(answer.error()));
                    done(ClientTransfers::Backup{
-                       std::make_shared<RemoteBackup>(transport, clock, addr, answer.id(), timeout),
-                       answer.data_version()});
+                       std::make_shared<RemoteBackup>(transport, clock, addr, answer->id(), timeout),
+                       answer->data_version()});
                  });
 }
 

@@ -97,11 +97,9 @@ void LeaderTransfers::load(const pb::LoadImage& image, std::uint64_t if_version,
   cluster::fill(*message.mutable_credentials(), routing.credentials);
   transport_.call(leader->member.raft_addr, CallType::Load, message.SerializeAsString(), deadline,
                   [done, addr = leader->member.raft_addr](const Result<std::string>& response) {
-                    pb::LoadResponse answer;
-                    if (!response) return done(fail(response.error()), addr);
-                    if (!answer.ParseFromString(*response))
-                      return done(fail(Errc::Corrupt, "malformed RPC response"), addr);
-                    done(Index{answer.raft_index()}, addr);
+                    const auto answer = cluster::parse_response<pb::LoadResponse>(response, Errc::Corrupt);
+                    if (!answer) return done(fail(answer.error()), addr);
+                    done(Index{answer->raft_index()}, addr);
                   });
 }
 

@@ -101,10 +101,9 @@ void LostResponses::ask_leader(SteadyTime deadline, BarrierDone done) {
   cluster::fill(*request.mutable_reader(), view_);
   transport_.call(leader->member.raft_addr, transport::CallType::Barrier, request.SerializeAsString(), deadline,
                   [done = std::move(done)](const Result<std::string>& bytes) {
-                    if (!bytes) return done(fail(bytes.error()));
-                    pb::BarrierResponse response;
-                    if (!response.ParseFromString(*bytes)) return done(fail(Errc::Corrupt, "malformed RPC response"));
-                    done(executor::Barrier{Term{response.term()}, Index{response.applied()}, Index{response.commit()}});
+                    const auto reply = cluster::parse_response<pb::BarrierResponse>(bytes, Errc::Corrupt);
+                    if (!reply) return done(fail(reply.error()));
+                    done(executor::Barrier{Term{reply->term()}, Index{reply->applied()}, Index{reply->commit()}});
                   });
 }
 

@@ -440,10 +440,9 @@ void Proof::operate_at(const std::string& addr, const pb::ProofOperation& operat
                        std::function<void(Result<std::string>)> done) {
   transport_.call(addr, CallType::ProofOperation, operation.SerializeAsString(), clock_.now() + kCallTimeout,
                   [done = std::move(done)](const Result<std::string>& answer) {
-                    if (!answer) return done(fail(answer.error()));
-                    pb::ProofOperationResponse response;
-                    if (!response.ParseFromString(*answer)) return done(fail(Errc::Internal, "malformed RPC response"));
-                    done(response.json());
+                    const auto response = cluster::parse_response<pb::ProofOperationResponse>(answer);
+                    if (!response) return done(fail(response.error()));
+                    done(response->json());
                   });
 }
 

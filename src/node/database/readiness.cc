@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "cluster/cluster.pb.h"
+#include "cluster/peer_call.h"
 #include "cluster/replies.h"
 
 namespace rq::database {
@@ -16,12 +17,10 @@ void Readiness::answer(const http::ReadyQuery& query, const cluster::View::Leade
   if (leader.self) return check_here(query.sync, deadline, store_.replica().commit().value, std::move(reply));
   transport_.call(leader.member.raft_addr, transport::CallType::NodeMeta, pb::NodeMetaRequest().SerializeAsString(),
                   deadline, [this, sync = query.sync, deadline, reply = std::move(reply)](Result<std::string> answer) {
-                    pb::NodeMetaResponse meta;
-                    if (answer && !meta.ParseFromString(*answer))
-                      answer = fail(Errc::Internal, "malformed RPC response");
-                    if (answer) return check_here(sync, deadline, meta.commit_index(), reply);
+                    const auto meta = cluster::parse_response<pb::NodeMetaResponse>(answer);
+                    if (meta) return check_here(sync, deadline, meta->commit_index(), reply);
                     reply(cluster::text_reply(
-                        503, "[+]node ok\n[+]leader not contactable: " + cluster::no_answer_text(answer.error())));
+                        503, "[+]node ok\n[+]leader not contactable: " + cluster::no_answer_text(meta.error())));
                   });
 }
 

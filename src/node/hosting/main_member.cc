@@ -55,11 +55,7 @@ void MainMember::send(const catalog::NodeId& node, Calls::Call call, std::chrono
   cluster::fill(*call.mutable_reader(), main.view());
   main.transport().call(member->raft_addr, transport::CallType::Databases, call.SerializeAsString(),
                         main.clock().now() + timeout, [done = std::move(done)](const Result<std::string>& bytes) {
-                          if (!bytes) return done(fail(bytes.error()));
-                          Calls::Response response;
-                          if (!response.ParseFromString(*bytes))
-                            return done(fail(Errc::Internal, "malformed RPC response"));
-                          done(std::move(response));
+                          done(cluster::parse_response<Calls::Response>(bytes));
                         });
 }
 

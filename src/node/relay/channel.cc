@@ -1,6 +1,7 @@
 #include "relay/channel.h"
 
 #include "base/contain.h"
+#include "cluster/peer_call.h"
 
 namespace rq::relay {
 namespace {
@@ -8,13 +9,6 @@ namespace {
 constexpr auto kBusyPause = std::chrono::milliseconds(50);
 // A write waits for as long as the service takes no more input. Reads and pings detect a dead node meanwhile.
 constexpr auto kWriteTimeout = std::chrono::hours(24);
-
-Result<wire::Reply> reply_of(const Result<std::string>& bytes) {
-  if (!bytes) return fail(bytes.error());
-  wire::Reply reply;
-  if (!reply.ParseFromString(*bytes)) return fail(Errc::Internal, "malformed RPC response");
-  return reply;
-}
 
 }  // namespace
 
@@ -62,7 +56,7 @@ void Channel::call(wire::Call message, transport::Patience patience, Done done) 
         const std::shared_ptr<Channel> channel = weak.lock();
         channel ? channel->call(*again, patience, done) : done(fail(Errc::Canceled));
       });
-    Result<wire::Reply> reply = reply_of(bytes);
+    Result<wire::Reply> reply = cluster::parse_response<wire::Reply>(bytes);
     if (reads) self->reading_ = false;
     if (reads && reply) self->note(*reply);
     if (!again && !reply && reply.error().effect == WriteEffect::None) self->exists_ = false;

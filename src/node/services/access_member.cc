@@ -70,9 +70,7 @@ void AccessMember::send(const access::NodeId& node, access::Call call, std::chro
   if (member == all.end()) return done(fail_without_effect(Errc::Unreachable, "node " + node + " is not a member"));
   cluster::fill(*call.mutable_reader(), node_.view());
   const auto parse = [done = on_loop(std::move(done))](const Result<std::string>& bytes) {
-    if (!bytes) return done(fail(bytes.error()));
-    access::Response response;
-    response.ParseFromString(*bytes) ? done(response) : done(fail(Errc::Internal, "malformed RPC response"));
+    done(cluster::parse_response<access::Response>(bytes));
   };
   node_.transport().call(member->raft_addr, transport::CallType::Access, call.SerializeAsString(),
                          node_.clock().now() + timeout, parse);
