@@ -1,13 +1,13 @@
 #include "shell/database_mentions.h"
 
 #include <algorithm>
-#include <initializer_list>
 #include <optional>
 #include <utility>
 
 #include "base/database_name.h"
 #include "base/letters.h"
 #include "shell/statement.h"
+#include "sql/statement_facts.h"
 
 namespace rq::shell {
 namespace {
@@ -18,10 +18,6 @@ void add_mention(std::string_view text, std::vector<std::string>& names) {
     if (name.ends_with(suffix)) name.resize(name.size() - suffix.size());
   std::ranges::replace(name, '_', '-');
   if (is_database_name(name)) names.push_back(std::move(name));
-}
-
-bool is_among(std::string_view word, std::initializer_list<std::string_view> words) {
-  return std::ranges::any_of(words, [word](std::string_view other) { return equal_but_case(word, other); });
 }
 
 }  // namespace
@@ -37,7 +33,7 @@ std::vector<std::string> databases_mentioned(std::string_view word) {
     const std::string_view pair = word.substr(0, word.find_first_of("?&; "));
     word.remove_prefix(std::min(pair.size() + 1, word.size()));
     const std::size_t equals = pair.find('=');
-    if (equals != std::string_view::npos && is_among(pair.substr(0, equals), {"database", "db", "dbname"}))
+    if (equals != std::string_view::npos && sql::is_among(pair.substr(0, equals), {"database", "db", "dbname"}))
       add_mention(pair.substr(equals + 1), names);
   }
   return names;
@@ -47,12 +43,12 @@ bool selects_database(std::string_view statement) {
   Tokenizer tokenizer(statement);
   const std::optional<Token> first = tokenizer.next();
   if (!first) return false;
-  if (is_among(first->text, {"use", "connect"})) return true;
+  if (sql::is_among(first->text, {"use", "connect"})) return true;
   if (first->text != "." && first->text != "\\") return false;
   const std::optional<Token> command = tokenizer.next();
   if (!command || !tokenizer.next()) return false;
-  return first->text == "." ? is_among(command->text, {"use", "open", "connect", "database", "db"})
-                            : is_among(command->text, {"c", "connect", "u"});
+  return first->text == "." ? sql::is_among(command->text, {"use", "open", "connect", "database", "db"})
+                            : sql::is_among(command->text, {"c", "connect", "u"});
 }
 
 }  // namespace rq::shell

@@ -4,7 +4,6 @@
 
 #include "sql/captured_tables.h"
 #include "sql/json_values.h"
-#include "sql/statement_facts.h"
 
 namespace rq::changes {
 namespace {
@@ -24,16 +23,6 @@ journal::Value value_of(sqlite3_stmt* statement, int column) {
     default:
       return {};
   }
-}
-
-// A name of the row id that no column has taken; none: all three are.
-std::string_view row_id_name(const std::vector<std::string>& columns) {
-  for (const std::string_view name : {"rowid", "_rowid_", "oid"}) {
-    bool taken = false;
-    for (const std::string& column : columns) taken = taken || sql::same_name(column, name);
-    if (!taken) return name;
-  }
-  return {};
 }
 
 }  // namespace
@@ -62,13 +51,13 @@ Result<> PresentRows::find_tables(const TableFilter& wanted) {
     if (!sql::is_captured_name(connection_->handle(), name) || (wanted && !wanted(name))) continue;
     Source source{.has_row_id = sqlite3_column_int(tables.handle(), 1) == 0};
     RQ_TRY(const std::vector<std::string> columns, sql::stored_columns(*connection_, name));
-    const std::string_view id = source.has_row_id ? row_id_name(columns) : std::string_view();
+    const std::vector<std::string_view> views(columns.begin(), columns.end());
+    const std::string_view id = source.has_row_id ? sql::row_id_name(views) : std::string_view();
     source.has_row_id = !id.empty();
     source.select = "SELECT " + std::string(id.empty() ? "NULL" : id);
     for (const std::string& column : columns) source.select += "," + sql::quoted_name(column);
     source.select += " FROM main." + sql::quoted_name(name);
-    source.shape = std::make_unique<journal::TableShape>(name,
-                                                         std::vector<std::string_view>(columns.begin(), columns.end()));
+    source.shape = std::make_unique<journal::TableShape>(name, views);
     tables_.push_back(std::move(source));
   }
   return code == SQLITE_DONE ? Result<>() : fail(connection_->error(code));

@@ -1,16 +1,17 @@
 #include "session/locking_clause.h"
 
 #include <algorithm>
-#include <initializer_list>
 #include <optional>
 #include <vector>
 
 #include "base/letters.h"
+#include "sql/statement_facts.h"
 #include "sql/tokens.h"
 
 namespace rq::session {
 namespace {
 
+using sql::is_among;
 using Details = pb::Statement::Locking;
 
 struct Clause {
@@ -18,16 +19,12 @@ struct Clause {
   Details details;
 };
 
-bool is_one_of(std::string_view token, std::initializer_list<std::string_view> words) {
-  return std::ranges::any_of(words, [token](std::string_view word) { return equal_but_case(token, word); });
-}
-
 // Where a name can follow, `for share` is a column or table with an alias.
 bool precedes_a_name(std::string_view token) {
   const bool is_operator = token.size() == 1 && std::string_view(",.(+-*/%&|~<>=").find(token[0]) != std::string::npos;
   return is_operator ||
-         is_one_of(token, {"all", "and", "between", "collate", "distinct", "escape", "from", "glob", "in", "is", "join",
-                           "like", "match", "not", "or", "over", "regexp", "returning", "select"});
+         is_among(token, {"all", "and", "between", "collate", "distinct", "escape", "from", "glob", "in", "is", "join",
+                          "like", "match", "not", "or", "over", "regexp", "returning", "select"});
 }
 
 // At the token after FOR.
@@ -53,18 +50,18 @@ std::optional<Clause> take_clause(sql::TokenCursor tokens, std::size_t begin) {
   clause.details.set_wait(take("nowait") ? Details::NOWAIT : take("skip") ? Details::SKIP_LOCKED : Details::WAIT);
   if (clause.details.wait() == Details::SKIP_LOCKED && !take("locked")) return std::nullopt;
   // Any other word is a mistake, which SQLite would take for an alias once the clause is gone.
-  const bool ends = tokens.at_end() || is_one_of(tokens.token(), {")", "except", "for", "intersect", "limit", "on",
-                                                                  "order", "returning", "union"});
+  const bool ends = tokens.at_end() || is_among(tokens.token(), {")", "except", "for", "intersect", "limit", "on",
+                                                                 "order", "returning", "union"});
   return ends ? std::optional(clause) : std::nullopt;
 }
 
 // UPDATE or DELETE ... (SELECT ... FOR UPDATE), as job queues send it. The leader checks the rest of its form.
 bool may_be_claim(std::string_view statement, const Clause& clause) {
   sql::TokenCursor before(statement.substr(0, clause.begin)), after(statement.substr(clause.end));
-  if (clause.details.strength() != Details::UPDATE || !is_one_of(before.token(), {"update", "delete"})) return false;
+  if (clause.details.strength() != Details::UPDATE || !is_among(before.token(), {"update", "delete"})) return false;
   for (; !before.at_end(); before.advance())
     if (equal_but_case(before.token(), "returning")) return false;
-  while (!after.at_end() && !is_one_of(after.token(), {"(", ")"})) after.advance();  // LIMIT can follow the clause
+  while (!after.at_end() && !is_among(after.token(), {"(", ")"})) after.advance();  // LIMIT can follow the clause
   return after.take(")") && (after.at_end() || after.take("returning"));
 }
 

@@ -3,12 +3,12 @@
 #include <xxhash.h>
 
 #include <algorithm>
-#include <array>
 
 #include "base/base64url.h"
 #include "base/go_text.h"
 #include "base/letters.h"
 #include "session/token.pb.h"
+#include "sql/statement_facts.h"
 #include "sql/tokens.h"
 #include "sql/tuning.h"
 
@@ -17,9 +17,8 @@ namespace {
 
 // Any other may be a syntax error on a node that compiles the PRAGMA, which must then be so on all nodes.
 bool is_plain_value(std::string_view value) {
-  static constexpr auto kWords = std::to_array<std::string_view>({"on", "off", "yes", "no", "true", "false"});
   return std::ranges::all_of(value, [](char c) { return c >= '0' && c <= '9'; }) ||
-         std::ranges::any_of(kWords, [value](std::string_view word) { return equal_but_case(value, word); });
+         sql::is_among(value, {"on", "off", "yes", "no", "true", "false"});
 }
 
 constexpr std::size_t kChecksumBytes = 4;

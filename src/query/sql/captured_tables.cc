@@ -86,6 +86,13 @@ std::string UncapturedTable::explanation() const {
   return name + " is internal to SQLite or to a virtual table, and its changes are not captured";
 }
 
+std::string_view row_id_name(const std::vector<std::string_view>& columns) {
+  for (const std::string_view name : {"rowid", "_rowid_", "oid"})
+    if (std::ranges::none_of(columns, [name](std::string_view column) { return equal_but_case(column, name); }))
+      return name;
+  return {};
+}
+
 Result<std::vector<UncapturedTable>> uncaptured_tables(Connection& connection) {
   using Kind = UncapturedTable::Kind;
   RQ_TRY(Statement list,

@@ -22,6 +22,8 @@ bool is_captured_name(sqlite3* db, const std::string& name);  // whether an ordi
 
 // In the order of the table, without virtual generated columns.
 Result<std::vector<std::string>> stored_columns(Connection& connection, const std::string& table);
+// A name of the row id that no column has taken; empty: all three are.
+std::string_view row_id_name(const std::vector<std::string_view>& columns);
 
 struct UncapturedTable {
   enum class Kind : std::uint8_t { Virtual, View, Internal };

@@ -34,8 +34,7 @@ constexpr std::uint32_t kMarkControl = 2;  // transaction control
 bool is_refused(const char* name, const char* value) {
   if (name == nullptr) return false;
   if (same_name(name, "wal_checkpoint")) return true;
-  return value != nullptr &&
-         std::ranges::any_of(kRefusedSettings, [&](std::string_view refused) { return same_name(name, refused); });
+  return value != nullptr && is_among(name, kRefusedSettings);
 }
 
 // SQLite compiles DROP TRIGGER IF EXISTS and the like as a read if there is nothing to do. But the schema that this

@@ -67,12 +67,9 @@ struct Mentions {
 
 // `is_local`: a setting ends with the request.
 bool affects_only_its_request(const StatementFacts& pragma, bool is_local) {
-  const auto is_named = [&pragma](std::initializer_list<std::string_view> names) {
-    return std::ranges::any_of(names, [&pragma](std::string_view name) { return same_name(pragma.pragma_name, name); });
-  };
   return pragma_fact(pragma.pragma_name, pragma.pragma_form) != kPragmaSetting ||
-         is_named({"optimize", "defer_foreign_keys"}) ||
-         (is_local && is_named({"foreign_keys", "legacy_alter_table", "recursive_triggers"}));
+         is_among(pragma.pragma_name, {"optimize", "defer_foreign_keys"}) ||
+         (is_local && is_among(pragma.pragma_name, {"foreign_keys", "legacy_alter_table", "recursive_triggers"}));
 }
 
 // Each function returns false if the scope is unknown.

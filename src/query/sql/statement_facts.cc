@@ -81,11 +81,6 @@ constexpr std::array<std::string_view, 26> kReadWithArgument = {
 constexpr std::array<std::string_view, 4> kAction = {"optimize", "incremental_vacuum", "shrink_memory",
                                                      "wal_checkpoint"};
 
-template <std::size_t N>
-bool one_of(std::string_view name, const std::array<std::string_view, N>& names) {
-  return std::ranges::any_of(names, [&](std::string_view other) { return same_name(name, other); });
-}
-
 }  // namespace
 
 bool same_name(std::string_view name, std::string_view lower_case) {
@@ -280,7 +275,7 @@ bool calls_mathematics(std::string_view sql) {
   for (Token token = next_token(sql, at), next; token.kind != Token::Kind::End; token = next) {
     next = next_token(sql, at);
     const bool named = token.kind == Token::Kind::Word || token.kind == Token::Kind::Quoted;
-    if (named && !table && next.kind == Token::Kind::Symbol && next.text == "(" && one_of(token.text, kFunctions))
+    if (named && !table && next.kind == Token::Kind::Symbol && next.text == "(" && is_among(token.text, kFunctions))
       return true;
     table = same_name(token.text, "table") || same_name(token.text, "exists");
   }
@@ -361,8 +356,8 @@ std::uint32_t pragma_fact(std::string_view name, PragmaForm form) {
                        same_name(name, "query_only") || same_name(name, "wal_autocheckpoint");
   if (guarded && form != PragmaForm::Read) return kPragmaDisallowed;
   if (form != PragmaForm::Read && tuning_answer(name, {})) return kPragmaRead;  // nothing but its answer comes of it
-  if (one_of(name, kAction)) return kPragmaSetting;
-  if (form == PragmaForm::Read || one_of(name, kReadWithArgument)) return kPragmaRead;
+  if (is_among(name, kAction)) return kPragmaSetting;
+  if (form == PragmaForm::Read || is_among(name, kReadWithArgument)) return kPragmaRead;
   if (same_name(name, kConcurrentPragma)) return kPragmaRead;  // SQLite ignores it
   if (same_name(name, "user_version") || same_name(name, "application_id")) return kPragmaData;
   return kPragmaSetting;

@@ -5,6 +5,7 @@
 // wrongly.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -70,6 +71,10 @@ class StatementScanner {
 };
 
 bool same_name(std::string_view name, std::string_view lower_case);  // ASCII case-insensitive
+template <class Names = std::initializer_list<std::string_view>>
+bool is_among(std::string_view name, const Names& lower_case) {
+  return std::ranges::any_of(lower_case, [name](std::string_view other) { return same_name(name, other); });
+}
 // Shows and takes addresses of this process, and SQLite lets it where the argument is a bound parameter: ours come from
 // clients.
 inline constexpr std::string_view kTokenizerFunction = "fts3_tokenizer";

@@ -30,10 +30,6 @@ constexpr std::array<std::string_view, 6> kOwnTables = {"fts3", "fts4", "fts5", 
 constexpr std::array<std::string_view, 5> kReadingPragmas = {"foreign_key_check", "freelist_count", "integrity_check",
                                                              "page_count", "quick_check"};
 
-bool is_one_of(std::string_view name, const auto& lower_case) {
-  return std::ranges::any_of(lower_case, [&](std::string_view one) { return same_name(name, one); });
-}
-
 // The value of `content=...`, without quotes; nullopt: the argument is another one.
 std::optional<std::string> content_table(std::string_view argument) {
   const std::size_t equals = argument.find('=');
@@ -67,7 +63,7 @@ class Listener final : public Authorizer {
         heard_.written.add(name);
         break;
       case SQLITE_PRAGMA:
-        if (is_one_of(name, kReadingPragmas))
+        if (is_among(name, kReadingPragmas))
           heard_.used.add_all();
         else
           heard_.used.add(kSchemaTable);
@@ -141,12 +137,12 @@ class Names {
     }
     // A view (what it reads is heard, too), a name of the statement's own, or a table that nobody created.
     if (constexpr std::string_view kPragma = "pragma_"; name.starts_with(kPragma))
-      return is_one_of(name.substr(kPragma.size()), kReadingPragmas) ? out.add_all() : out.add(kSchemaTable);
-    if (rq_is_module(db_, name.c_str()) != 0 && !is_one_of(name, kPureFunctions)) out.add_all();
+      return is_among(name.substr(kPragma.size()), kReadingPragmas) ? out.add_all() : out.add(kSchemaTable);
+    if (rq_is_module(db_, name.c_str()) != 0 && !is_among(name, kPureFunctions)) out.add_all();
   }
 
   void resolve_virtual(std::span<const char* const> declared, TableSet& out) const {
-    if (!is_one_of(declared.front(), kOwnTables)) return out.add_all();
+    if (!is_among(declared.front(), kOwnTables)) return out.add_all();
     for (std::size_t i = 3; i < declared.size(); ++i) {
       const std::optional<std::string> content = content_table(declared[i]);
       if (!content || content->empty()) continue;

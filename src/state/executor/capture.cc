@@ -40,16 +40,6 @@ journal::Value value_of(sqlite3_value* value) {
   }
 }
 
-// A name of the row id that no column has taken; none: all three are.
-std::string row_id_name(const std::vector<std::string_view>& columns) {
-  for (const std::string_view name : {"rowid", "_rowid_", "oid"}) {
-    bool taken = false;
-    for (const std::string_view column : columns) taken = taken || sql::same_name(column, name);
-    if (!taken) return std::string(name);
-  }
-  return {};
-}
-
 // The first column of the first row. `parameter` is bound if the statement has one.
 Result<std::optional<std::string>> first_value(sql::Connection& connection, const std::string& text,
                                                const std::string& parameter = {}) {
@@ -211,7 +201,7 @@ Result<> Capture::table_created(sql::Connection& connection, const std::string& 
   RQ_TRY(const std::vector<std::string> names, or_else(sql::stored_columns(connection, name), {}));
   if (exact_ && names.size() == columns.size()) columns.assign(names.begin(), names.end());
   outdated_ = true;
-  const std::string id = row_id_name(columns);
+  const std::string id(sql::row_id_name(columns));
   const std::string text = id.empty() ? "SELECT 0,* FROM " + table
                                       : "SELECT " + id + ",* FROM " + table + " ORDER BY " + id;
   RQ_TRY(sql::Statement rows, connection.prepare(text, sql::Connection::Reuse::Fresh));

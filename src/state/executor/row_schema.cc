@@ -11,18 +11,11 @@
 #include "executor/settings.h"
 #include "executor/writer.h"
 #include "sql/captured_tables.h"
+#include "sql/statement_facts.h"
 #include "sql/table_use.h"
 #include "sql/tokens.h"
 
 namespace rq::executor {
-
-namespace {
-
-bool is_named(const sql::Token& token, std::initializer_list<std::string_view> names) {
-  return std::ranges::any_of(names, [&](std::string_view name) { return equal_but_case(token.text, name); });
-}
-
-}  // namespace
 
 // A table can have one of these names too. Its list of columns begins with a name, whereas a call without arguments
 // continues with a symbol or a reserved word, as in changes(*) and changes(ALL).
@@ -30,8 +23,8 @@ bool reads_counters(std::string_view text) {
   std::size_t at = 0;
   for (sql::Token name, opening, next; (next = sql::next_token(text, at)).kind != sql::Token::Kind::End;
        name = std::exchange(opening, next)) {
-    if (opening.text != "(" || !is_named(name, {"last_insert_rowid", "changes", "total_changes"})) continue;
-    if (next.kind == sql::Token::Kind::Symbol || is_named(next, {"all", "distinct", "order"})) return true;
+    if (opening.text != "(" || !sql::is_among(name.text, {"last_insert_rowid", "changes", "total_changes"})) continue;
+    if (next.kind == sql::Token::Kind::Symbol || sql::is_among(next.text, {"all", "distinct", "order"})) return true;
   }
   return false;
 }
