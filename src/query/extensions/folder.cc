@@ -66,7 +66,6 @@ class Writer final : public FileSink {
     if (library && !file_) RQ_CHECK(add({}));  // empty: the linker will say so
     if (file_) RQ_CHECK(file_->sync());
     const bool written = std::exchange(file_, nullptr) != nullptr;
-    head_.clear();
     if (library) return {};
     log::info("extensions", name + " is skipped: it is not a shared library");
     return written ? disk_.remove(folder_ + "/" + name) : Result<>();

@@ -11,9 +11,11 @@
 #include <string>
 #include <vector>
 
+#include "base/hex.h"
 #include "base/letters.h"
 #include "base/memory_budget.h"
 #include "base/result.h"
+#include "base/strings.h"
 #include "sql/connection.h"
 #include "sql/functions.h"
 #include "sql/pattern_cache.h"
@@ -208,13 +210,8 @@ using Uuid = std::array<unsigned char, 16>;
 constexpr std::size_t kTimeBytes = 6, kVersionAt = 6, kVariantAt = 8;
 
 void return_uuid(const FunctionCall& call, const Uuid& uuid) {
-  constexpr std::string_view kHex = "0123456789abcdef";
-  std::string text;
-  for (std::size_t i = 0; i < uuid.size(); ++i) {
-    if (i == 4 || i == 6 || i == 8 || i == 10) text += '-';
-    text += kHex[uuid[i] >> 4];
-    text += kHex[uuid[i] & 15];
-  }
+  std::string text = hex_of({reinterpret_cast<const char*>(uuid.data()), uuid.size()});
+  for (const std::size_t at : {8U, 13U, 18U, 23U}) text.insert(at, 1, '-');
   call.return_text(text);
 }
 
@@ -276,9 +273,8 @@ void uuid_blob(const FunctionCall& call) {
 void uuid7_timestamp_ms(const FunctionCall& call) {
   const std::optional<Uuid> uuid = uuid_argument(call);
   if (!uuid || (*uuid)[kVersionAt] >> 4 != 7) return;
-  std::int64_t time = 0;
-  for (std::size_t i = 0; i < kTimeBytes; ++i) time = time << 8 | (*uuid)[i];
-  sqlite3_result_int64(call.context, time);
+  const std::uint64_t time = big_endian({reinterpret_cast<const char*>(uuid->data()), kTimeBytes});
+  sqlite3_result_int64(call.context, static_cast<std::int64_t>(time));
 }
 
 constexpr std::array kFunctions = {

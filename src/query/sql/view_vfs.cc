@@ -227,21 +227,19 @@ struct ViewVfs {
   }
 
   static sqlite3_io_methods methods_of_file() {
-    sqlite3_io_methods methods{};
-    methods.iVersion = 1;
-    methods.xClose = close;
-    methods.xRead = read;
-    methods.xWrite = write;
-    methods.xTruncate = truncate;
-    methods.xSync = nothing;
-    methods.xFileSize = size;
-    methods.xLock = nothing;
-    methods.xUnlock = nothing;
-    methods.xCheckReservedLock = check_reserved;
-    methods.xFileControl = control;
-    methods.xSectorSize = sector_size;
-    methods.xDeviceCharacteristics = traits;
-    return methods;
+    return {.iVersion = 1,
+            .xClose = close,
+            .xRead = read,
+            .xWrite = write,
+            .xTruncate = truncate,
+            .xSync = nothing,
+            .xFileSize = size,
+            .xLock = nothing,
+            .xUnlock = nothing,
+            .xCheckReservedLock = check_reserved,
+            .xFileControl = control,
+            .xSectorSize = sector_size,
+            .xDeviceCharacteristics = traits};
   }
   static sqlite3_io_methods methods_of_journal() {
     sqlite3_io_methods methods = methods_of_file();
