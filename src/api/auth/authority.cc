@@ -346,11 +346,7 @@ void FileAuthority::identify(const std::string& username, const std::string& pas
       if (same != jobs_.end() ? same->second.waiters.size() < kWaitersMax : jobs_.size() < kJobsMax) {
         if (same == jobs_.end()) order_.push_back(question);
         Job& job = jobs_[question];
-        if (same == jobs_.end()) {
-          job.store = store_;
-          job.user = user;
-          job.password = password;
-        }
+        if (same == jobs_.end()) job = {.store = store_, .user = user, .password = password};
         job.waiters.push_back(std::move(done));
         return loop_.wake();
       }
@@ -395,15 +391,11 @@ void FileAuthority::open(const std::string& username, std::string_view before, s
                          std::function<void(Result<std::string>)> done) {
   std::string id(id_of_session(before));
   if (id.empty()) id = hex_text(SystemRng().next());
-  const auto users = [this] {
-    const std::lock_guard lock(mutex_);
-    return store_;
-  };
   const std::uint64_t key = has_sessions() ? cluster_key_() : 0;
-  const auto answer = [=, this, password = std::string(before), checked = users(), done = std::move(done)] {
+  const auto answer = [=, this, password = std::string(before), checked = current(), done = std::move(done)] {
     const auto signing = has_sessions() ? this->signing() : nullptr;
     // The file was reloaded meanwhile, and the password may have changed. Or a new cluster has got its secret.
-    if (users() != checked || (key != 0 && key != cluster_key_()))
+    if (current() != checked || (key != 0 && key != cluster_key_()))
       return who(username, password, [=, this](const Result<std::optional<User>>& user) {
         if (!user || !*user) return done(fail(Errc::Busy, "the users file was just reloaded; retry"));
         open(username, password, time, done);

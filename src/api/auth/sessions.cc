@@ -3,10 +3,9 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-#include <charconv>
-
 #include "base/assert.h"
 #include "base/go_text.h"
+#include "base/strings.h"
 
 namespace rq::auth {
 namespace {
@@ -52,9 +51,7 @@ bool is_session(std::string_view password) { return !parts_of(password).until.em
 std::string_view id_of_session(std::string_view token) { return parts_of(token).id; }
 
 WallTime end_of_session(std::string_view token) {
-  const std::string_view text = parts_of(token).until;
-  std::int64_t seconds = 0;
-  std::from_chars(text.data(), text.data() + text.size(), seconds);
+  const std::int64_t seconds = to_number<std::int64_t>(parts_of(token).until).value_or(0);
   constexpr std::int64_t kLast = 9'000'000'000;  // nanoseconds still fit 64 bits
   return WallTime(std::chrono::seconds(std::min(seconds, kLast)));
 }

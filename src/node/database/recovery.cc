@@ -1,12 +1,10 @@
 #include "database/recovery.h"
 
-#include <openssl/sha.h>
-
 #include <algorithm>
-#include <array>
 #include <cstring>
 #include <future>
 
+#include "auth/sha256.h"
 #include "base/go_text.h"
 #include "base/log.h"
 #include "cluster/peer_call.h"
@@ -25,9 +23,7 @@ constexpr auto kLeaderSilence = std::chrono::seconds(2);  // a non-voter never g
 // Anybody may request a report, and the ID of a cluster without a secret still authenticates its members.
 std::uint64_t hash_of(std::uint64_t cluster_id) {
   if (cluster_id == 0) return 0;
-  const std::string text = hex_text(cluster_id);
-  std::array<unsigned char, SHA256_DIGEST_LENGTH> digest{};
-  SHA256(reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest.data());
+  const auth::Digest digest = auth::sha256({hex_text(cluster_id)});
   std::uint64_t hash = 0;
   std::memcpy(&hash, digest.data(), sizeof hash);
   return hash | 1;

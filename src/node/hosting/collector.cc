@@ -1,12 +1,11 @@
 #include "hosting/collector.h"
 
-#include <openssl/sha.h>
-
 #include <algorithm>
 #include <array>
 #include <map>
 
 #include "access/expiry_rules.h"
+#include "auth/sha256.h"
 #include "base/go_text.h"
 #include "base/memory_budget.h"
 #include "base/this_process.h"
@@ -177,8 +176,7 @@ pb::health::Access access_of(const auth::CredentialStore& users) {
       append_json_string(all += 'p', password.hash.empty() ? password.text : password.hash);
     for (const std::string& permission : user.permissions) append_json_string(all, permission);
   }
-  std::array<unsigned char, SHA256_DIGEST_LENGTH> digest{};
-  SHA256(reinterpret_cast<const unsigned char*>(all.data()), all.size(), digest.data());
+  const auth::Digest digest = auth::sha256({all});
   out.set_digest(digest.data(), digest.size());
   return out;
 }
