@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/json_reader.h"
+#include "base/json_writer.h"
 #include "base/log.h"
 #include "command/command.pb.h"
 
@@ -349,24 +350,19 @@ void Keeper::load_times() {
 }
 
 void Keeper::store_times() {
-  std::string text;
-  const auto add = [&](const char* name, std::int64_t value) {
-    text += (text.empty() ? "{\"" : ",\"") + std::string(name) + "\":" + std::to_string(value);
-  };
+  JsonObject file;
   {
     const std::lock_guard lock(mutex_);
-    if (vacuum_at_) add("last_vacuum_ms", unix_ms(*vacuum_at_));
-    if (optimize_at_) add("last_optimize_ms", unix_ms(*optimize_at_));
-    if (log_first_) add("log_first", static_cast<std::int64_t>(log_first_.value));
+    if (vacuum_at_) file.number("last_vacuum_ms", unix_ms(*vacuum_at_));
+    if (optimize_at_) file.number("last_optimize_ms", unix_ms(*optimize_at_));
+    file.number_if_any("log_first", log_first_.value);
     if (facts_.index) {
-      add("snapshot_index", static_cast<std::int64_t>(facts_.index.value));
-      add("snapshot_term", static_cast<std::int64_t>(facts_.term.value));
-      add("snapshot_ms", unix_ms(facts_.taken));
+      file.number("snapshot_index", facts_.index.value);
+      file.number("snapshot_term", facts_.term.value);
+      file.number("snapshot_ms", unix_ms(facts_.taken));
     }
   }
-  if (const Result<> written = io::write_file_atomically(disk_, options_.dir + "/maintenance.json",
-                                                         text.empty() ? "{}" : text + "}");
-      !written)
+  if (const auto written = io::write_file_atomically(disk_, options_.dir + "/maintenance.json", file.json()); !written)
     log::warn("store", "maintenance.json: " + written.error().text());
 }
 

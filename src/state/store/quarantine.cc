@@ -17,12 +17,6 @@ constexpr std::size_t kEvidenceKept = 2;
 std::string copy_path(const std::string& dir) { return dir + "/copy-of"; }
 std::string mark_path(const std::string& dir) { return dir + "/quarantine"; }
 
-Result<> remove_folder(io::Disk& disk, const std::string& folder) {
-  RQ_TRY(const std::vector<std::string> names, disk.list(folder));
-  for (const std::string& name : names) RQ_CHECK(disk.remove(folder + "/" + name));
-  return disk.remove_dir(folder);
-}
-
 Result<std::string> keep_files(io::Disk& disk, const std::string& dir, std::string_view prefix, WallTime now) {
   std::string time = rfc3339_text(now);
   std::replace(time.begin(), time.end(), ':', '-');  // sorts by time, as a name without special characters
@@ -36,8 +30,8 @@ Result<std::string> keep_files(io::Disk& disk, const std::string& dir, std::stri
   RQ_CHECK(disk.sync_dir(folder));
   RQ_TRY(std::vector<std::string> names, disk.list(dir));
   std::erase_if(names, [prefix](const std::string& name) { return !name.starts_with(prefix); });
-  std::sort(names.begin(), names.end());
-  for (std::size_t i = 0; i + kEvidenceKept < names.size(); ++i) RQ_CHECK(remove_folder(disk, dir + "/" + names[i]));
+  for (std::size_t i = 0; i + kEvidenceKept < names.size(); ++i)
+    RQ_CHECK(io::remove_with_files(disk, dir + "/" + names[i]));
   return folder;
 }
 
