@@ -132,7 +132,7 @@ def test_several_matches_conflicts_and_mistakes():
             ".undo 5 6": "give one ID",
             ".undo 9..5": "begins with its earlier write",
             ".undo 5.0": "looks like 8812",
-            ".undo 99999": "not restorable",
+            ".undo 99999": "no such write with the ID 99999; the newest log entry is",
             ".writes --from yesterdy": "invalid point",
             ".writes --user": "requires a value",
             ".writes ???": "no word or number",

@@ -245,6 +245,8 @@ class UndoCommand final : private sql::Cancellation {
     RQ_TRY(const auto entries, entries_in(timeline));
     RQ_TRY(const restore::Located present, command_.locate(history::Point()));
     present_ = present.mark;
+    if (flags_.ids && timeline.id == present.timeline.id && entries.first > present_.index)
+      return fail(Errc::NotFound, requests_.why_none() + "; the newest log entry is " + describe(present_));
     runs_ = context.dir + "/";
     undo::Range range(with_flags({.runs = runs_}));
     const auto check_same_rows = [this](const std::string& forked, const std::string& proven) {
