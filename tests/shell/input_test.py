@@ -112,5 +112,16 @@ def test_a_dump_names_missing_tables_and_keeps_a_file_private():
         assert 'lacks "T"' in shell(node, "-e", ".dump out.sql c,T")[2]
 
 
+def test_table_names_can_be_quoted_as_in_sql():
+    with one_node() as node:
+        write(node, "rows.csv", "v\n1\n")
+        assert shell(node, "-e", """.import rows.csv "we""ird" --header""", "-e", """CREATE TABLE "'q'"(v)""")[0] == 0
+        path = write(node, "out.sql", "")
+        assert shell(node, "-e", """.dump out.sql "we""ird", 'q'""")[2] == ""
+        with open(path) as file:
+            dump = file.read()
+        assert 'INSERT INTO "we""ird"' in dump and "'q'" in dump, dump
+
+
 if __name__ == "__main__":
     harness.run_tests("shell input", globals())

@@ -81,10 +81,12 @@ FileArgument file_argument(std::string_view argument) {
 
 std::vector<std::string> argument_words(std::string_view argument) {
   std::vector<std::string> words;
-  char quote = 0;
+  char quote = 0, closed = 0;  // `closed`: the quote that the previous character ended
   bool in_word = false;
   for (const char c : argument) {
+    const bool is_doubled = c == std::exchange(closed, c == quote ? c : '\0');
     if (quote != 0 ? c == quote : (c == '"' || c == '\'')) {
+      if (is_doubled) words.back() += c;
       quote = quote != 0 ? '\0' : c;
       if (!in_word) words.emplace_back();
       in_word = true;

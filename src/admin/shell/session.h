@@ -337,7 +337,7 @@ struct FileArgument {
 };
 FileArgument file_argument(std::string_view argument);
 
-// Words of a command's argument at blanks; "..." and '...' keep blanks.
+// Words of a command's argument at blanks; "..." and '...' keep blanks, and a doubled quote in them is one quote.
 std::vector<std::string> argument_words(std::string_view argument);
 // The same without a final semicolon.
 std::vector<std::string> command_words(std::string_view argument);

@@ -106,6 +106,16 @@ std::vector<std::string> missing_tables(Client& client, std::string_view list) {
   return missing;
 }
 
+// A name may be in quotes, unless a table has them in its name.
+std::string tables_to_dump(Client& client, std::string_view list) {
+  std::vector<std::string> names;
+  for (const std::string_view item : list_items(list, " ")) {
+    const bool is_quoted = item.size() > 2 && item.find_first_of("\"'") == 0 && item.back() == item.front();
+    names.emplace_back(is_quoted && !missing_tables(client, item).empty() ? joined(argument_words(item), " ") : item);
+  }
+  return joined(names, ",");
+}
+
 std::string restore_problem(const Json& result, const std::string& path) {
   if (!result.has("line")) return result["error"].text();
   return result["error"].text() + "\n  " + path + ", line " + result["line"].text() +
@@ -216,7 +226,7 @@ void Session::run_dump(const std::string& argument) {
   if (argument.empty()) return error("please specify an output file for the SQL text");
   if (refused_in_transaction(".dump") || refused_as_database_and_file(".dump", argument)) return;
   const std::size_t blank = argument.find(' ');
-  const std::string tables = blank == std::string::npos ? "" : joined(list_items(argument.substr(blank), " "), ",");
+  const std::string tables = blank == std::string::npos ? "" : tables_to_dump(client_, argument.substr(blank));
   const std::string target = "db/backup?fmt=sql" + (tables.empty() ? "" : "&tables=" + query_escaped(tables));
   if (!download(target, argument.substr(0, blank), "dump")) return;
   print("SQL text file written successfully\n");
