@@ -71,6 +71,15 @@ def test_new_node_joins_a_cluster_whose_log_was_cut():
         assert_equal_databases(c)
 
 
+def test_a_second_snapshot_after_a_restart_has_nothing_to_write():
+    with Cluster(1) as c:
+        leader = base(c)
+        assert leader.stop() == 0
+        leader.start().wait_ready()
+        leader.execute("INSERT INTO t(v) VALUES(1)")
+        assert [leader.request("POST", "/snapshot")[0] for _ in range(2)] == [200, 204]
+
+
 def test_trailing_logs_is_exact_for_a_short_log():
     with Cluster(1) as c:
         leader = base(c)

@@ -211,7 +211,7 @@ Result<bool> Keeper::take(std::uint64_t trailing) {
   const SteadyTime begun = clock_.now();
   const executor::Status status = executor_.status();
   // Nor is it known here what the process before had made durable.
-  const bool wrote = status.commits != commits_taken_ || std::exchange(unknown_before_, false);
+  const bool wrote = status.commits != commits_taken_ || unknown_before_;
   const auto failed = [&](const Error& error) {
     metrics_.counter("store", "num_snapshots_failed").add();
     return fail(error);
@@ -225,6 +225,7 @@ Result<bool> Keeper::take(std::uint64_t trailing) {
   applied_taken_ = status.applied;
   cut_applied_ = std::min(status.applied, limit).value;
   commits_taken_ = status.commits;
+  unknown_before_ = false;
   if (!wrote) return false;
   replica_.on_apply_thread([this] { executor_.begin_checkpoint(); });
   metrics_.counter("store", "num_snapshots").add();
