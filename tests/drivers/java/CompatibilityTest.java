@@ -126,6 +126,9 @@ public final class CompatibilityTest {
         }
         assert run(db, "SELECT ?", LocalDateTime.of(2024, 10, 27, 2, 30)).equals("2024-10-27 01:30:00");
         assert run(db, "SELECT ?", Date.valueOf("0001-01-01")).equals("0001-01-01");
+        // The binary errors of a long expression add up.
+        assert run(db, "SELECT -566.4 * 0.07 + ? * 3 - 566.4 - 151.72 = 17830344.332", new BigDecimal("5943700.70"))
+                .equals("1");
         // What is not a binary error stays.
         assert run(db, "SELECT 9007199254740993 + 2, 7 / 2, 12345678901234.56 + ?, ? / 7 = 0.1 / 7", TENTH, TENTH)
                 .equals("9007199254740995 3 12345678901234.66 1");

@@ -65,10 +65,11 @@ final class Expressions {
      *
      * @param plain without the corrections that enclosing arithmetic makes needless
      * @param size SQL for the magnitude that the binary error of `plain` is proportional to
+     * @param roundings one for each operand and operator; each adds at most 2^-53 of the size to that error
      */
-    private record Part(char kind, String text, String plain, String size) {
+    private record Part(char kind, String text, String plain, String size, int roundings) {
         Part(char kind, String text) {
-            this(kind, text, text, kind == '+' ? "+" : kind == '*' ? text : " abs(1.0 * " + text + ")");
+            this(kind, text, text, kind == '+' ? "+" : kind == '*' ? text : " abs(1.0 * " + text + ")", 1);
         }
     }
 
@@ -123,7 +124,8 @@ final class Expressions {
             return new Part('x', text);
         }
         return parts.size() != 1 || isTime ? new Part(isTime ? kinds.charAt(0) : 'n', text)
-                : new Part('n', text, opening + parts.get(0).plain() + closing, "(" + parts.get(0).size() + ")");
+                : new Part('n', text, opening + parts.get(0).plain() + closing, "(" + parts.get(0).size() + ")",
+                        parts.get(0).roundings());
     }
 
     /** A qualified name and a call are one part. */
@@ -134,7 +136,8 @@ final class Expressions {
             String name = parts.remove(parts.size() - 1).text();
             char kind = word.equals("(") ? FUNCTIONS.getOrDefault(previous, 'n') : 'n';
             boolean addsOneExpression = kind == 's' && next.size().startsWith("(");
-            part = addsOneExpression ? new Part(kind, name + next.plain(), name + next.plain(), name + next.size())
+            part = addsOneExpression
+                    ? new Part(kind, name + next.plain(), name + next.plain(), name + next.size(), next.roundings() + 1)
                     : new Part(kind, name + next.text());
         }
         hasTime |= ENCODINGS.containsKey(part.kind());
@@ -186,13 +189,15 @@ final class Expressions {
         String plain = join(parts, Part::plain);
         String text = plain;
         String size = join(parts, Part::size);
+        int roundings = parts.stream().mapToInt(Part::roundings).sum();
         if (parameterKinds.contains("a")) {
             isChanged = true;
+            double error = Math.scalb(roundings + 1.0, -53); // the rounded result is binary too
             String rounded = "round(" + plain + ", 14 - floor(log10(" + size + ")))";
-            text = " iif(typeof(" + plain + ") = 'real' AND abs(" + plain + " - " + rounded + ") <= 4e-16 * (" + size
-                    + "), " + rounded + ", " + plain + ")";
+            text = " iif(typeof(" + plain + ") = 'real' AND abs(" + plain + " - " + rounded + ") <= " + error + " * ("
+                    + size + "), " + rounded + ", " + plain + ")";
         }
-        return new Part('n', text, plain, size);
+        return new Part('n', text, plain, size, roundings);
     }
 
     /** The comparison itself stays, so that an index still applies. */
