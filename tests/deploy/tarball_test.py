@@ -56,7 +56,7 @@ def check_separate_symbols(node, top):
 def main(build, directory):
     # Not the target `tarball`: after an edit or a commit, it would relink the binaries that other tests are running.
     subprocess.run(["sh", "-e", "tarball.sh"], cwd=build / "packaging", check=True, stderr=subprocess.STDOUT)
-    (tarball,) = (build / "package").glob("rqlite-*.tar.gz")
+    (tarball,) = (build / "package").glob(f"rqlite-*-{os.uname().machine}.tar.gz")
     with tarfile.open(tarball) as archive:
         for member in archive:
             assert member.uid == 0 and member.mode in (0o644, 0o755), member
