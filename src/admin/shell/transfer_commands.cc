@@ -1,3 +1,5 @@
+#include <set>
+
 #include "base/strings.h"
 #include "shell/database_file.h"
 #include "shell/effect.h"
@@ -94,26 +96,36 @@ bool take_option(std::string& argument, const std::string& option) {
   return true;
 }
 
-// Of a list with commas. The server skips them silently. Empty also if the user may not query.
-std::vector<std::string> missing_tables(Client& client, std::string_view list) {
+// nullopt if the user may not query.
+std::optional<std::set<std::string>> table_names(Client& client) {
   const auto response = client.look("db/query?q=" + query_escaped("SELECT name FROM sqlite_master WHERE type='table'"));
   const std::vector<Json> results = Json::parse(response ? response->body : "").value_or(Json()).take("results");
-  if (results.empty() || !results[0].has("columns")) return {};
-  const std::vector<std::string_view> wanted = list_items(list, "");
-  std::vector<std::string> missing(wanted.begin(), wanted.end());
+  if (results.empty() || !results[0].has("columns")) return std::nullopt;
+  std::set<std::string> names;
   for (const Json& row : results[0]["values"].elements())
-    for (const Json& name : row.elements()) std::erase(missing, name.text());
-  return missing;
+    for (const Json& name : row.elements()) names.insert(name.text());
+  return names;
 }
 
+struct DumpedTables {
+  std::string list;                  // with commas
+  std::vector<std::string> missing;  // the server skips them silently
+};
+
 // A name may be in quotes, unless a table has them in its name.
-std::string tables_to_dump(Client& client, std::string_view list) {
+DumpedTables tables_to_dump(Client& client, std::string_view list, bool finds_missing) {
+  const auto known = finds_missing || list.find_first_of("\"'") != std::string::npos ? table_names(client)
+                                                                                     : std::nullopt;
+  const auto is_missing = [&known](std::string_view name) { return known && !known->contains(std::string(name)); };
   std::vector<std::string> names;
   for (const std::string_view item : list_items(list, " ")) {
     const bool is_quoted = item.size() > 2 && item.find_first_of("\"'") == 0 && item.back() == item.front();
-    names.emplace_back(is_quoted && !missing_tables(client, item).empty() ? joined(argument_words(item), " ") : item);
+    names.emplace_back(is_quoted && is_missing(item) ? joined(argument_words(item), " ") : item);
   }
-  return joined(names, ",");
+  DumpedTables tables{joined(names, ","), {}};
+  for (const std::string_view name : list_items(tables.list, ""))
+    if (finds_missing && is_missing(name)) tables.missing.emplace_back(name);
+  return tables;
 }
 
 std::string restore_problem(const Json& result, const std::string& path) {
@@ -226,13 +238,14 @@ void Session::run_dump(const std::string& argument) {
   if (argument.empty()) return error("please specify an output file for the SQL text");
   if (refused_in_transaction(".dump") || refused_as_database_and_file(".dump", argument)) return;
   const std::size_t blank = argument.find(' ');
-  const std::string tables = blank == std::string::npos ? "" : tables_to_dump(client_, argument.substr(blank));
+  const auto [tables, missing] = blank == std::string::npos
+                                     ? DumpedTables()
+                                     : tables_to_dump(client_, argument.substr(blank), settings_.style != Style::Piped);
   const std::string target = "db/backup?fmt=sql" + (tables.empty() ? "" : "&tables=" + query_escaped(tables));
   if (!download(target, argument.substr(0, blank), "dump")) return;
   print("SQL text file written successfully\n");
-  if (!tables.empty() && settings_.style != Style::Piped)
-    for (const std::string& name : missing_tables(client_, tables))
-      warn("the dump lacks \"" + name + "\", because no table has exactly this name. Separate tables with commas");
+  for (const std::string& name : missing)
+    warn("the dump lacks \"" + name + "\", because no table has exactly this name. Separate tables with commas");
 }
 
 void Session::run_restore(const std::string& argument) {
