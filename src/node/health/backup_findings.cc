@@ -93,7 +93,7 @@ void check_storage(Findings& out, const Cluster& cluster, const StorageJob& kind
     production |= member.status->production();
   }
   if (!apart.empty())
-    out.push_back(about_backups(Code("storage_not_shared").critical_if(production),
+    out.push_back(about_backups(Code::critical_if(production, "storage_not_shared"),
                                 "these nodes do not share the storage of " + what +
                                     " with the others, so each has only what it wrote as the leader: " + joined(apart),
                                 "give all nodes the same location, and mount the same volume there; " + opt_out));

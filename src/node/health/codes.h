@@ -8,6 +8,7 @@
 #include <string_view>
 #include <utility>
 
+#include "base/assert.h"
 #include "health/findings.h"
 
 namespace rq::health {
@@ -116,6 +117,12 @@ consteval Severity severity_of(std::string_view code) {
   return kTable.at(row).severity;
 }
 
+// A code whose level depends on the case. No other code compiles.
+struct Varying {
+  consteval Varying(const char* code) : name(code) { RQ_ASSERT(severity_of(code) == Either); }
+  const char* name;
+};
+
 }  // namespace codes
 
 // A code, and the level that the table gives it. A code that is not in the table does not compile.
@@ -124,7 +131,8 @@ struct Code {
   consteval Code(const char* code)
       : Code(code, codes::severity_of(code) == codes::Critical ? Level::Bad : Level::Warning) {}
   static Code passed(const char* check) { return {check, Level::Ok}; }
-  [[nodiscard]] Code critical_if(bool is_critical) const { return {name, is_critical ? Level::Bad : level}; }
+  static Code critical(codes::Varying code) { return {code.name, Level::Bad}; }
+  static Code critical_if(bool is_so, codes::Varying code) { return {code.name, is_so ? Level::Bad : Level::Warning}; }
 
   const char* name;
   Level level;

@@ -199,7 +199,7 @@ class DatabaseCheck {
     const std::int64_t bytes = copy != nullptr ? copy->bytes() - copy->record_bytes() : database_.bytes();
     const std::int64_t quota = database_.max_bytes();
     if (is_near(bytes, quota))
-      add(Code("quota").critical_if(bytes >= quota),
+      add(Code::critical_if(bytes >= quota, "quota"),
           "it uses " + friendly_size(static_cast<std::uint64_t>(bytes)) + " of its quota of " +
               friendly_size(static_cast<std::uint64_t>(quota)) + "; writes that would exceed the quota fail",
           "raise max_bytes with `PATCH /databases/" + name_ + "`, or delete rows and run VACUUM");
@@ -270,7 +270,7 @@ class DatabaseCheck {
                                        rfc3339_text(WallTime(std::chrono::seconds(job.last_success_unix()))) + ", in " +
                                        go_duration_text(std::chrono::milliseconds(job.last_duration_ms()));
     if (!job.error().empty())
-      add_history(Code("test_restore").critical_if(true), "the last test restore failed: " + job.error() + "; " + last,
+      add_history(Code::critical("test_restore"), "the last test restore failed: " + job.error() + "; " + last,
                   "the leader retries, after a new base if a file was the cause; `rqlited history verify` checks all");
     else if (job.last_success_unix() == 0)
       add_history("test_restore", last, "wait until the first one has ended");

@@ -70,7 +70,7 @@ class NodeCheck {
   void check_certificate(const pb::health::Certificate& certificate, WallTime now) {
     const std::string where = is_self_ ? "" : name_ + ": ";
     if (!certificate.error().empty())
-      return add(Code("certificate").critical_if(true), "certificates", where + certificate.error(),
+      return add(Code::critical("certificate"), "certificates", where + certificate.error(),
                  "set -" + certificate.port() + "-cert and -" + certificate.port() + "-ca-cert to files in PEM format");
     const std::int64_t seconds = certificate.not_after_unix() - unix_ms(now) / 1000, days = seconds / 86400;
     const std::string who = where + certificate.path() + " (CN " + certificate.subject() + ")";
@@ -78,7 +78,7 @@ class NodeCheck {
         "renew the certificate, for example with `rqlited init -renew`; a running node reloads the files without a "
         "restart";
     if (seconds < 0)
-      add(Code("certificate").critical_if(true), "certificates",
+      add(Code::critical("certificate"), "certificates",
           who + " expired at " + rfc3339_text(WallTime(std::chrono::seconds(certificate.not_after_unix()))), kRenew);
     else if (days < kRenewalDays)
       add("certificate", "certificates", who + " expires in " + std::to_string(days) + " days", kRenew);
@@ -106,7 +106,7 @@ class NodeCheck {
   void check_descriptors() {
     const std::int64_t open = node_.descriptors(), limit = node_.descriptors_max();
     if (limit > 0 && open >= limit / 8 * 5)
-      add(Code("descriptors").critical_if(open >= limit - limit / 20), "descriptors",
+      add(Code::critical_if(open >= limit - limit / 20, "descriptors"), "descriptors",
           name_ + " has " + std::to_string(open) + " of at most " + std::to_string(limit) +
               " open files, so it may close idle connections and delay new ones",
           "raise the limit (LimitNOFILE, or ulimit -n), make the clients' connection pools smaller, or drop databases");
