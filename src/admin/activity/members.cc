@@ -38,13 +38,6 @@ class Round {
   std::size_t waiting_;
 };
 
-Result<pb::LookResponse> response_in(const Result<std::string>& payload) {
-  RQ_CHECK(payload);
-  pb::LookResponse said;
-  if (!said.ParseFromString(*payload)) return fail(Errc::Corrupt, "unreadable");
-  return said;
-}
-
 }  // namespace
 
 Members::Members(database::Node& node) : node_(node) {
@@ -85,7 +78,9 @@ void Members::ask_all(const pb::LookRequest& request, std::chrono::nanoseconds w
       continue;
     }
     node_.transport().call(members[i].raft_addr, CallType::Console, payload, begun + within,
-                           [round, i](const Result<std::string>& got) { round->heard(i, response_in(got)); });
+                           [round, i](const Result<std::string>& got) {
+                             round->heard(i, cluster::parse_response<pb::LookResponse>(got, Errc::Corrupt));
+                           });
   }
 }
 

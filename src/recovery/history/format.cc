@@ -6,6 +6,7 @@
 #include <charconv>
 #include <memory>
 
+#include "archive/checksum.h"
 #include "base/assert.h"
 #include "base/go_text.h"
 #include "base/json_reader.h"
@@ -56,7 +57,8 @@ std::string base64_of(std::string_view bytes) {
 
 // Covers the fields that nothing else verifies, and on which retention depends.
 std::string checksum_of(const Base& base) {
-  return sha256_of(stem_of(base.name) + " " + std::to_string(base.keep.count()) + (base.agreed ? " true" : " false"));
+  return archive::sha256_of(stem_of(base.name) + " " + std::to_string(base.keep.count()) +
+                            (base.agreed ? " true" : " false"));
 }
 
 Result<std::string> decompress(std::string_view bytes, const std::string& source) {
@@ -181,7 +183,7 @@ std::string encode(const pb::HistorySegment& segment) {
 
 Result<Segment> decode_segment(TimelineId id, std::uint64_t number, std::string_view bytes, const std::string& source) {
   RQ_TRY(const std::string plain, decompress(bytes, source));
-  Segment segment{.content = {}, .sha256 = sha256_of(bytes)};
+  Segment segment{.content = {}, .sha256 = archive::sha256_of(bytes)};
   const pb::HistorySegment& content = segment.content;
   if (!segment.content.ParseFromString(plain)) return damaged(source, "it cannot be decoded");
   if (content.version() > kFormatVersion) return newer(source);

@@ -11,7 +11,6 @@
 #include <string_view>
 #include <vector>
 
-#include "archive/checksum.h"
 #include "base/result.h"
 #include "base/types.h"
 #include "history/history.pb.h"
@@ -84,7 +83,6 @@ inline bool is_barrier(const pb::HistoryEvent& event) {
   return event.kind() == pb::HistoryEvent::LOAD || event.kind() == pb::HistoryEvent::EXTENSIONS;
 }
 std::string encode(const pb::HistorySegment& segment);
-using archive::sha256_of;
 // `source`: the file that the bytes came from.
 Result<Segment> decode_segment(TimelineId id, std::uint64_t number, std::string_view bytes, const std::string& source);
 Result<pb::HistoryPack> decode_pack(std::string_view file, const std::string& name);

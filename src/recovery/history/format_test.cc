@@ -4,6 +4,7 @@
 
 #include <functional>
 
+#include "archive/checksum.h"
 #include "archive/test_storage.h"
 #include "archive/test_storage_helpers.h"
 #include "history/base_file.h"
@@ -34,7 +35,7 @@ Base sample_base() {
           .position = {.index = Index{8812}, .term = Term{3}, .chain = 77, .registers = {.settings = 1}, .engine = 5},
           .seed = std::string(16, '\xf0'),
           .bytes = 4096,
-          .sha256 = sha256_of("image"),
+          .sha256 = archive::sha256_of("image"),
           .digest = 0xfedc'ba98'7654'3210,
           .release = "v1.2.3",
           .extensions = "a.so, \"b\".so",

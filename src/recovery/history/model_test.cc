@@ -22,6 +22,7 @@
 #include <list>
 #include <set>
 
+#include "archive/checksum.h"
 #include "archive/test_storage.h"
 #include "archive/test_storage_helpers.h"
 #include "base/assert.h"
@@ -390,7 +391,7 @@ class Model {
       segment.set_number(first_number_);
       files_.erase(name);
       files_[segment_file(truth.id, first_number_)] = {encode(segment), store_clock_.wall()};
-      truth.segments = {{first_number_, {sha256_of(encode(segment)), truth.last().index()}}};
+      truth.segments = {{first_number_, {archive::sha256_of(encode(segment)), truth.last().index()}}};
       leader.writer.reset();
       step_writer(leader);
       take_base(leader);
@@ -694,7 +695,7 @@ class Model {
     if (!file) return;
     if (file->pack) return reach("packed");
     if (!truth.segments.empty() && file->first <= truth.segments.rbegin()->first) {
-      stray_segments_[sha256_of(bytes)] = node;
+      stray_segments_[archive::sha256_of(bytes)] = node;
       return reach(files_.contains(pack_file(id, file->first)) ? "packed name reused" : "removed name reused");
     }
     const Segment segment = decode_segment(id, file->first, bytes, name).value();

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "archive/checksum.h"
 #include "base/assert.h"
 #include "base/log.h"
 #include "history/continuity.h"
@@ -333,7 +334,7 @@ Result<> Writer::append(Timeline& timeline, Index last) {
   RQ_CHECK(storage_.create(name, file));
   RQ_TRY(const bool is_new, number == 0 ? Result<bool>(true) : name_was_new(timeline, number));
   if (!is_new) return fail(Errc::AlreadyExists, "timeline " + id_text(timeline.id) + " was changed by another process");
-  segment.sha256 = sha256_of(file);
+  segment.sha256 = archive::sha256_of(file);
   timeline.tail = Tail::of(segment);
   timeline.events.insert(timeline.events.end(), segment.content.events().begin(), segment.content.events().end());
   return {};

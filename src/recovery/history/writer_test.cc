@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 
+#include "archive/checksum.h"
 #include "archive/test_storage.h"
 #include "archive/test_storage_helpers.h"
 #include "history/base_file.h"
@@ -171,7 +172,7 @@ TEST_F(HistoryWriter, APackOverridesASegmentThatADelayedCloneCreated) {
   });
   EXPECT_EQ(error_code(Writer(delayed, clone, rng_, {.cluster = 1}).step()), Errc::AlreadyExists);
   ASSERT_NE(files_.at(segment_file(id_, number)).bytes, genuine);
-  EXPECT_EQ(Reader(storage_).segment(id_, number).value().sha256, sha256_of(genuine));
+  EXPECT_EQ(Reader(storage_).segment(id_, number).value().sha256, archive::sha256_of(genuine));
 }
 
 TEST_F(HistoryWriter, RetentionNeedsBothClocks) {

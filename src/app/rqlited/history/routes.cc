@@ -126,14 +126,12 @@ Result<> parse_writes(const http::Target& target, pb::HistoryRequest& request) {
 }
 
 pb::HistoryResponse forwarded(const Result<std::string>& reply, const pb::HistoryRequest& request) {
-  pb::HistoryResponse response;
-  if (reply && response.ParseFromString(*reply)) {
-    // A leader that does not know the kind takes it for SHOW.
-    if (restore::is_about_writes(request) && JsonDocument(response.json())["ranges"])
-      return restore::history_refusal(501, "the leader's release cannot do this; finish the upgrade first");
-    return response;
-  }
-  const Error error = reply ? Error{Errc::Corrupt, "malformed RPC response"} : reply.error();
+  auto parsed = cluster::parse_response<pb::HistoryResponse>(reply, Errc::Corrupt);
+  // A leader that does not know the kind takes it for SHOW.
+  if (parsed && restore::is_about_writes(request) && JsonDocument(parsed->json())["ranges"])
+    return restore::history_refusal(501, "the leader's release cannot do this; finish the upgrade first");
+  if (parsed) return *std::move(parsed);
+  const Error& error = parsed.error();
   if (request.kind() == pb::HistoryRequest::REBUILD && error.effect != WriteEffect::None)
     return restore::rebuild_failure(error);
   if (changes_data(request) && error.effect != WriteEffect::None)
@@ -141,7 +139,7 @@ pb::HistoryResponse forwarded(const Result<std::string>& reply, const pb::Histor
   if (error.code == Errc::Unsupported)
     return restore::history_refusal(404, kDisabled);  // the leader runs an earlier release
   if (error.code == Errc::Unauthorized) return restore::history_refusal(401, error.text());
-  response = restore::history_refusal(503, "no response from the leader: " + error.text());
+  pb::HistoryResponse response = restore::history_refusal(503, "no response from the leader: " + error.text());
   response.set_interrupted(error.code == Errc::Closed || error.code == Errc::Unreachable ||
                            history::is_interruption(error));
   return response;
