@@ -192,7 +192,7 @@ Result<> SqlExecutor::restore(const raft::MachineSnapshot& snapshot, const std::
     RQ_CHECK(alone([&]() -> Result<> {
       detach();
       RQ_CHECK(ledger::reset(*options_.disk, paths_, position, &journal_));
-      return attach();
+      return attach(position.index);
     }));
   }
   journal_.inherit_delivered({});
@@ -210,7 +210,7 @@ Result<> SqlExecutor::exchange(const std::string& image, const Position& positio
   const Result<> attached = alone([&] {
     detach();
     installed = ledger::install(*options_.disk, paths_, image, position);
-    return attach();
+    return attach(installed ? position.index : applied_index());
   });
   if (attached && position_.index == position.index && position.index > before) return {};
   RQ_CHECK(installed);

@@ -41,9 +41,9 @@ Position SqlExecutor::bootstrap() const {
 
 // All of it or nothing. It may finish an exchange that failed: then the state holds entries that the caller takes for
 // not applied.
-Result<> SqlExecutor::attach() {
+Result<> SqlExecutor::attach(Index at_least) {
   const Index known = applied_index();
-  Result<> attached = try_attach();
+  Result<> attached = try_attach(at_least);
   if (!attached)
     detach();
   else if (known && position_.index > known)
@@ -51,8 +51,11 @@ Result<> SqlExecutor::attach() {
   return attached;
 }
 
-Result<> SqlExecutor::try_attach() {
+Result<> SqlExecutor::try_attach(Index at_least) {
   RQ_TRY(auto ledger, ledger::recover(*options_.disk, paths_, bootstrap(), &journal_));
+  // The disk can lose applied entries that were not synced yet. Only a restart applies them again.
+  is_behind_ = ledger->position().index < at_least;
+  if (is_behind_) return fail(Errc::Io, "the disk has lost recent writes to the database, which the log still has");
   RQ_CHECK(require_known_rules(ledger->position()));
   ledger->report_stop_to(stopped_);
   RQ_TRY(auto shim, ledger::ShimVfs::install(options_.base_vfs, ledger.get()));
@@ -162,7 +165,7 @@ raft::Run::Kind SqlExecutor::kind_of(Work work, bool passed_over) const {
 
 // An exchange of the file failed half-way, and readers were let in again since: it may be finished now.
 Result<> SqlExecutor::attach_again() {
-  return alone([this] { return attach(); });
+  return alone([this] { return attach(applied_index()); });
 }
 
 // Connections can't give them back: all begin anew behind this entry.
@@ -170,9 +173,9 @@ Result<> SqlExecutor::exchange_extensions(const Position& next) {
   RQ_CHECK(sql::find_extensions(next.registers.extensions));
   ledger_->advance(next);
   RQ_CHECK(ledger_->flush());
-  const Result<> attached = alone([this] {
+  const Result<> attached = alone([&] {
     detach();
-    return attach();
+    return attach(next.index);
   });
   RQ_CHECK(attached);
   log::info("executor",
@@ -546,7 +549,7 @@ Result<std::unique_ptr<Executor>> Executor::open(Options options) {
   RQ_ASSERT(options.disk);
   RQ_ASSERT(options.clock);
   auto executor = std::make_unique<SqlExecutor>(std::move(options));
-  RQ_CHECK(executor->attach());
+  RQ_CHECK(executor->attach({}));
   return std::unique_ptr<Executor>(std::move(executor));
 }
 

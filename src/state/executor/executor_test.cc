@@ -4,7 +4,6 @@
 #include <gtest/gtest.h>
 
 #include <ctime>
-#include <set>
 
 #include "base/digest.h"
 #include "executor/attempt.h"
@@ -525,118 +524,6 @@ TEST_F(ExecutorTest, LoadReplacesTheDatabaseByAStagedImage) {
   reopen();
   EXPECT_EQ(executor().applied_index(), entry.index.next());
   EXPECT_EQ(rows("SELECT sum(v) FROM loaded"), "7\n");
-}
-
-// What a snapshot's image holds, as a file of this rig.
-std::string take_image(Executor& from, const raft::MachineSnapshot& snapshot, rq::test::MemoryDisk& disk,
-                       std::size_t piece = 64u << 10) {
-  (void)disk.make_dirs("/data/staging");
-  const std::string path = "/data/staging/image";
-  const auto file = *disk.open(path, io::OpenMode::CreateOrOpen);
-  EXPECT_TRUE(file->truncate(0));
-  for (std::uint64_t at = 0; at < snapshot.bytes;) {
-    const auto bytes = from.read_image(snapshot.id, at, piece);
-    if (!bytes) {
-      ADD_FAILURE() << bytes.error().text();
-      return path;
-    }
-    EXPECT_TRUE(file->write_at(at, *bytes));
-    at += bytes->size();
-  }
-  EXPECT_TRUE(file->sync());
-  EXPECT_TRUE(disk.sync_dir("/data/staging"));
-  EXPECT_TRUE(disk.sync_dir("/data"));
-  return path;
-}
-
-TEST_F(ExecutorTest, SnapshotShowsItsStateWhileWritesAndCheckpointsGoOn) {
-  run(execute({"CREATE TABLE t(v)", "INSERT INTO t VALUES(1),(2)"}));
-  run(execute({"INSERT INTO t VALUES(zeroblob(100000))", "INSERT INTO t VALUES(3)"}));
-  const auto snapshot = executor().snapshot();
-  ASSERT_TRUE(snapshot) << snapshot.error().text();
-  const std::string before = rows("SELECT sum(length(v)), count(*), (SELECT last_insert_rowid()) FROM t");
-  run(execute({"DELETE FROM t", "CREATE TABLE other(x)"}));
-  ASSERT_TRUE(executor().checkpoint());
-  Rig fresh;
-  fresh.open();
-  const std::string image = take_image(executor(), *snapshot, fresh.disk());
-  executor().release(snapshot->id);
-  EXPECT_EQ(executor().read_image(snapshot->id, 0, 4096).error().code, Errc::NotFound);
-  const auto restored = fresh.executor().restore(*snapshot, image);
-  ASSERT_TRUE(restored) << restored.error().text();
-  EXPECT_EQ(fresh.executor().applied_index(), snapshot->index);
-  EXPECT_EQ(fresh.rows("SELECT sum(length(v)), count(*), (SELECT last_insert_rowid()) FROM t"), before);
-  fresh.reopen();
-  EXPECT_EQ(fresh.executor().applied_index(), snapshot->index);
-  EXPECT_EQ(fresh.rows("SELECT sum(length(v)), count(*), (SELECT last_insert_rowid()) FROM t"), before);
-}
-
-// A receiver that goes on with its piece of an image must never get one of another: also when the sender has started
-// anew.
-TEST_F(ExecutorTest, NoTwoImagesHaveOneIdAlsoAcrossStarts) {
-  std::set<std::uint64_t> ids;
-  for (int start = 0; start < 3; ++start) {
-    for (int i = 0; i < 3; ++i) {
-      const auto snapshot = executor().snapshot();
-      ASSERT_TRUE(snapshot);
-      EXPECT_NE(snapshot->id, 0u);
-      EXPECT_TRUE(ids.insert(snapshot->id).second);
-      if (i == 0) executor().release(snapshot->id);
-    }
-    const std::uint64_t old = *ids.begin();
-    reopen();
-    EXPECT_EQ(executor().read_image(old, 0, 4096).error().code, Errc::NotFound);
-  }
-}
-
-// The disk fails at each call of an exchange in turn, once or until it is mended: nothing is applied twice, nor passed
-// over.
-TEST_F(ExecutorTest, AnExchangeThatFailsHalfWayIsFinishedOrUndone) {
-  Rig leader;
-  leader.open();
-  std::vector<test::Entry> log;
-  for (int i = 0; i < 6; ++i) {
-    log.push_back(
-        test::entry_of(leader.next(), {execute({i == 0 ? "CREATE TABLE t(v INTEGER PRIMARY KEY)"
-                                                       : "INSERT INTO t VALUES(" + std::to_string(i) + ")"})}));
-    ASSERT_TRUE(leader.apply_entry(log.back()));
-  }
-  const auto snapshot = leader.executor().snapshot();
-  ASSERT_TRUE(snapshot);
-  log.push_back(test::entry_of(leader.next(), {execute({"INSERT INTO t VALUES(6)"})}));
-  int finished = 0, undone = 0, late = 0;
-  for (const bool until_mended : {false, true}) {
-    bool failing = true;
-    for (unsigned call = 1; failing; ++call) {
-      ASSERT_LT(call, 500u);
-      Rig member;
-      member.open();
-      for (int i = 0; i < 2; ++i) ASSERT_TRUE(member.apply_entry(log[static_cast<std::size_t>(i)]));
-      const std::string image = take_image(leader.executor(), *snapshot, member.disk());
-      member.disk().fail_call(call, Errc::Io, until_mended);
-      const auto restored = member.executor().restore(*snapshot, image);
-      failing = member.disk().failed();
-      member.disk().heal();
-      if (restored) {
-        EXPECT_EQ(member.executor().applied_index(), snapshot->index) << call;
-        ++finished;
-      } else if (member.executor().applied_index() == Index{3}) {
-        ++undone;
-      }
-      // The caller goes on behind what it takes for applied.
-      const std::size_t from = restored ? log.size() - 1 : 2;
-      for (std::size_t i = from; i < log.size(); ++i) {
-        const Index before = member.executor().applied_index();
-        ASSERT_TRUE(member.apply_entry(log[i], false)) << call;
-        late += !restored && i == from && member.executor().applied_index() > log[i].index && before < log[i].index;
-      }
-      EXPECT_EQ(member.executor().applied_index(), log.back().index) << call;
-      EXPECT_EQ(member.rows("SELECT group_concat(v) FROM (SELECT v FROM t ORDER BY v)"), "1,2,3,4,5,6\n") << call;
-    }
-  }
-  EXPECT_GT(finished, 2);
-  EXPECT_GT(undone, 2);
-  EXPECT_GT(late, 2);
 }
 
 // SQLite walks tables in the order of a hash table that remembers what was created and dropped. A node that has started

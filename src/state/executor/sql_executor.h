@@ -59,8 +59,8 @@ class SqlExecutor final : public Executor {
         journal_({.disk = options_.disk, .dir = journal_dir(options_.dir), .bytes_max = options_.journal_bytes}),
         arena_(arena_options()) {}
   ~SqlExecutor() override { detach(); }
-  Result<> attach();
-  Result<> try_attach();
+  Result<> attach(Index at_least);
+  Result<> try_attach(Index at_least);
 
   Index applied_index() const override { return Index{applied_.load(std::memory_order_acquire)}; }
   Index acknowledged_index() const override { return Index{acknowledged_.load(std::memory_order_acquire)}; }
@@ -84,7 +84,7 @@ class SqlExecutor final : public Executor {
                                 raft::Supervisor* supervisor) override;
   Index durable_index() const override;
   Status status() const override;
-  bool stopped() const override { return stopped_; }
+  bool stopped() const override { return stopped_ || is_behind_; }
   SteadyTime replayable_unit_at() const override { return replayable_unit_at_.load(std::memory_order_relaxed); }
   std::uint32_t open_transactions() const override { return open_transactions_.load(std::memory_order_relaxed); }
   std::optional<Poison> poisoned() const override;
@@ -196,6 +196,7 @@ class SqlExecutor final : public Executor {
   std::set<Index> skips_;
   std::atomic<bool> stopped_{false};  // set by ledger and shim; asked before and behind each read
   std::atomic<bool> can_shrink_{false};
+  std::atomic<bool> is_behind_{false};  // the last recovery did not reach the state that was applied
   Index wal_erased_through_;
   std::atomic<std::uint64_t> applied_{0}, acknowledged_{0};
   std::atomic<std::uint64_t> begun_{0};
