@@ -142,6 +142,7 @@ void Committer::run_batch(Gate::Turn& turn, const sql::TableUse& locked) {
   fill(batch, locked);
   // Asked afterwards: the view may have read pages that were lost meanwhile.
   if (const std::optional<Error> refusal = host_.refusal()) {
+    for (auto& [commit, why] : batch.rejected) why = *refusal;
     for (auto& [commit, unit] : std::exchange(batch.accepted, {})) batch.rejected.emplace_back(commit, *refusal);
   }
   if (batch.accepted.empty()) {

@@ -350,5 +350,14 @@ TEST_F(CommitterTest, ARefusalDuringTheValidationRejectsTheWholeBatch) {
   EXPECT_EQ(run(), Strings{"c"});
 }
 
+// After a failed sync, the difference may come from a lost page.
+TEST_F(CommitterTest, ARefusalReplacesAConflict) {
+  const Recorded a = submit("a", {"SELECT n FROM counter", "UPDATE counter SET n=n+1"});
+  write({"UPDATE counter SET n=7"});
+  refusal_ = Error{Errc::Busy, "the disk has failed"};
+  EXPECT_EQ(run(), Strings{});
+  EXPECT_EQ(a->error.detail, refusal_->detail);
+}
+
 }  // namespace
 }  // namespace rq::transaction
