@@ -24,7 +24,8 @@ from history_stores import open_store
 
 SCHEDULES = int(os.environ.get("RQ_SCHEDULES") or (20 if LONG else 1))
 WORDS = ("red", "green", "blue")
-RANKED = "rowid, w, round(rank, 6)"
+RANK = "round(rank * 1e6)"  # round(rank, 6) of SQLite 3.40 does not always give the nearest double
+RANKED = f"rowid, w, {RANK}"
 COMMON = """CREATE TABLE t(k INTEGER PRIMARY KEY, v INTEGER UNIQUE, w TEXT); CREATE TABLE log(what, k, v);
     CREATE TABLE c(id INTEGER PRIMARY KEY, k REFERENCES t ON DELETE CASCADE ON UPDATE CASCADE);
     CREATE TABLE n(k INTEGER PRIMARY KEY, n); INSERT INTO n VALUES(1, 0), (2, 0), (3, 0); CREATE TABLE noise(x)"""
@@ -179,7 +180,7 @@ INDEX_SCHEMAS = [
             "INSERT INTO f SELECT w FROM t ORDER BY k",
             "DELETE FROM f WHERE rowid = (SELECT max(rowid) FROM f)",
         ),
-        columns="w, round(rank, 6)",
+        columns=f"w, {RANK}",
     ),
 ]
 
@@ -243,7 +244,9 @@ class Comparison:
             assert [(one["row_locks"], one["write_lock"]) for one in self.db.transactions()] == [(True, False)], self
             for sql in (*self.schema.noise, "INSERT INTO noise VALUES(1)"):
                 self.db.node.execute(sql)
-            self.run("SELECT changes() FROM (SELECT count(*) FROM noise)", *self.queries)  # the view has to catch up
+            # At a savepoint, FTS5 may flush its index. Only plain SQLite's changes() then counts that internal write.
+            counter = "NULL" if self.has_index and self.history[-1] in SAVEPOINTS else "changes()"
+            self.run(f"SELECT {counter} FROM (SELECT count(*) FROM noise)", *self.queries)  # the view has to catch up
         if upgrade:
             self.run(upgrade)
         self.write(4, SAVEPOINTS)
