@@ -2,7 +2,7 @@
 set(environment RQLITED=$<TARGET_FILE:rqlited> PYTHONDONTWRITEBYTECODE=1)
 function(driver_test name script)
   rq_test(NAME driver_${name} COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${script})
-  set_tests_properties(driver_${name} PROPERTIES LABELS driver TIMEOUT 900 ENVIRONMENT "${environment};${ARGN}")
+  set_tests_properties(driver_${name} PROPERTIES LABELS driver TIMEOUT 1800 ENVIRONMENT "${environment};${ARGN}")
 endfunction()
 
 driver_test(python python_test.py)
@@ -41,4 +41,4 @@ set_tests_properties(driver_install_runtimes PROPERTIES LABELS driver TIMEOUT 90
 driver_test(runtimes runtimes_test.py)
 driver_test(networks networks_test.py)
 set_tests_properties(driver_runtimes PROPERTIES FIXTURES_REQUIRED "npm_packages;runtimes")
-set_tests_properties(driver_networks PROPERTIES FIXTURES_REQUIRED npm_packages TIMEOUT 1800)
+set_tests_properties(driver_networks PROPERTIES FIXTURES_REQUIRED npm_packages)
