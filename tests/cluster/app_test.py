@@ -126,6 +126,26 @@ def test_a_secure_cluster_from_a_follower_and_across_a_failover():
         assert Scoped(node.login("blog"), "blog").rows("PRAGMA edition") == [[2]]
 
 
+def test_the_application_may_call_create_database_for_its_existing_database():
+    def refusal(url):
+        try:
+            rqlitepp.create_database(url)
+        except rqlitepp.DatabaseError as error:
+            return str(error)
+
+    with SecureCluster(history=False) as cluster:
+        node, directory = cluster.start().followers()[0], cluster.directory
+        settings, _ = shell(node, f"--profile {directory}/admin.toml", ".app add shop --for python", ".create other")
+        url = url_in(settings).replace("ca=ca.pem", f"ca={directory}/ca.pem")
+        rqlitepp.create_database(url)
+        query(url, "CREATE TABLE t(v)")
+        rqlitepp.create_database(url)
+        assert "edition 2" in refusal(url.replace("edition=2", "edition=1"))
+        for right, wrong in (("/shop?", "/missing?"), ("/shop?", "/other?"), ("shop:", "shop:x")):
+            for one in (url, url.replace("edition=2&", "")):
+                assert "unauthorized" in refusal(one.replace(right, wrong)), wrong
+
+
 def test_it_can_be_interrupted_after_every_step():
     steps = ("PUT /databases", "/db/execute", "/db/backup", "/db/load", "POST /access", "/nodes")
     with folder() as (base, nodes):

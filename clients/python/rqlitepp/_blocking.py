@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable
 
 from ._connection import LEGACY_TRANSACTION_CONTROL, Connection
-from ._errors import InterfaceError, OutcomeUnknown
+from ._errors import DatabaseError, InterfaceError, OutcomeUnknown
 from ._protocol import http, urls
 from ._protocol.cluster import Cluster, Patience
 from ._protocol.http import ConnectTimeout, Exchange, Interrupted, Lost, NotSent, Response, Steps, T
@@ -44,11 +44,16 @@ def connect(
 
 
 def create_database(url: str, **options: object) -> None:
-    """Creates the database of the URL, unless it exists. The user needs the permission `databases`.
+    """Creates the database of the URL, unless it exists. A user without the permission `databases` only checks that.
     With edition=2, which also needs `query` and `execute`, a database without any table gets that edition, because an
     earlier call may have been interrupted. Any other database keeps its edition, and a mismatch is an error."""
     settings = urls.parse(url, options)
-    _manage("PUT", settings)
+    try:
+        _manage("PUT", settings)
+    except DatabaseError as refusal:
+        if refusal.sqlite_errorname != "SQLITE_AUTH" or not _exists(settings):
+            raise
+        return
     if settings.edition == 2:
         session = Session(dataclasses.replace(settings, edition=None))
         with contextlib.closing(Connection(BlockingTransport(settings), session, None, True, {})) as db:
@@ -61,6 +66,18 @@ def create_database(url: str, **options: object) -> None:
 def drop_database(url: str, **options: object) -> None:
     """Deletes the database of the URL and all of its data. The user needs the permission `databases`."""
     _manage("DELETE", urls.parse(url, options))
+
+
+def _exists(settings: urls.Settings) -> bool:
+    """Raises an error if the user may not read the database, or if it has another edition."""
+    try:
+        with contextlib.closing(Connection(BlockingTransport(settings), Session(settings), None, True, {})) as db:
+            db.execute("SELECT count(*) FROM sqlite_schema")
+    except DatabaseError as error:
+        if error._status == 404:
+            return False
+        raise
+    return True
 
 
 def _manage(method: str, settings: urls.Settings) -> None:
