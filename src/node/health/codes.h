@@ -101,7 +101,7 @@ inline constexpr auto kTable = std::to_array<Row>({
     {"changing", Warning, "A database is being created or dropped"},
     {"move_stuck", Warning, "A database is moving from or to a node that is down"},
     {"no_backups", Warning, "With `-production`, a voter has neither `-history` nor `-auto-backup`"},
-    {"storage_failing", Warning, "Such a node cannot write to that storage, or the others cannot read its files"},
+    {"storage_failing", Warning, "A node cannot write to the backup storage, or others cannot read its files"},
     {"history_lags", Warning, "A write has not been restorable for the archive's `interval` plus one minute"},
     {"history_damaged", Warning, "Files are missing or corrupt, so some past states are not restorable"},
     {"history_gap", Warning,
