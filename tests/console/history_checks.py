@@ -199,6 +199,7 @@ def test_history_respects_permissions(console):
     with history_page(browser, ["-auth", write_users(users, ALL)]) as (cluster, _, (first, _)):
         leader = cluster.leader()
         leader.json("POST", f"/db/history/restore?at={first}")
+        sync(leader)  # a write that precedes the first base of the new state cannot be undone
         leader.execute("UPDATE t SET v = 'after the rewind'")
         ann = {"username": "ann", "password": "p", "perms": ["backup", "load"]}
         write_users(users, [ann, {"username": "bob", "password": "p", "perms": ["backup"]}])
