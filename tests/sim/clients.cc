@@ -446,7 +446,7 @@ void Clients::check(Node& node) {
   const auto column = [&](const std::string& sql) { return node.column(sql); };
   for (unsigned key = 0; key < shared_.settings.keys; ++key) {
     const auto list = column("SELECT v FROM list WHERE k = " + std::to_string(key));
-    if (list.size() != 1) return world().violated("a list is gone");
+    if (list.size() != 1) return world().violated("a list is gone, or " + node.name() + " cannot read it");
     if (const auto wrong = check_list(appends_[key], list_reads_[key], parse_list(list.front())))
       return world().violated("list " + std::to_string(key) + ": " + *wrong);
     const auto value = column("SELECT v FROM reg WHERE k = " + std::to_string(key));

@@ -476,8 +476,9 @@ void Nemesis::end() {
 bool Nemesis::at_peace() const {
   if (changing_) return false;
   return std::ranges::all_of(shared_.nodes, [](const auto& node) {
-    return !node->member_wanted ||
-           (node->up() && !node->stalled() && !node->quarantined() && !node->log_broken() && !node->driver().broken());
+    // A sync can report a failed write-back long after the disk works again.
+    return !node->member_wanted || (node->up() && !node->stalled() && !node->quarantined() && !node->log_broken() &&
+                                    !node->database_failed() && !node->driver().broken());
   });
 }
 

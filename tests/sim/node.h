@@ -245,6 +245,7 @@ class Node final : public replica::Outputs {
   bool poisoned() const { return poisoned_; }
   Index stuck_at_lethal() const;  // the operator must say what becomes of it; 0: none
   bool log_broken() const { return log_broken_; }
+  bool database_failed() const { return database_failed_ || executor_->stopped(); }  // only while it is up
   bool serves_weak() const;  // leads, has applied all that was committed before, and heard from a majority lately
   bool delivered_all() const;
 
