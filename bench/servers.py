@@ -1,5 +1,6 @@
 """Nodes to measure: real processes on this machine, each with a folder of its own."""
 
+import glob
 import http.client
 import json
 import os
@@ -47,13 +48,16 @@ def wait_for(condition: Callable[[], bool], what: str, seconds: float = 60) -> N
         time.sleep(0.002)
 
 
-def wait_until_idle(cpu_seconds: Callable[[], float]) -> None:
-    """Waits until a server uses at most a tenth of a core, so that its background work is not in the next row."""
+def wait_until_idle(cpu_seconds: Callable[[], float], copies: int = 0) -> None:
+    """Waits until the servers use less than an eighth of a core, so that their background work is not in the next row.
+
+    Each copy of a named database may use another 1 % for its heartbeats and timers, which never end.
+    """
 
     def idle() -> bool:
         before = cpu_seconds()
         time.sleep(0.2)
-        return cpu_seconds() - before < 0.025
+        return cpu_seconds() - before < 0.2 * (0.125 + 0.01 * copies)
 
     wait_for(idle, "for the servers to become idle")
 
@@ -163,7 +167,7 @@ class Cluster:
     def settle(self) -> None:
         """Completes the deferred work of earlier writes."""
         os.sync()
-        wait_until_idle(self.cpu_seconds)
+        wait_until_idle(self.cpu_seconds, len(glob.glob("*/databases/*/", root_dir=self.folder)))
 
     def restart(self) -> float:
         """Stops all nodes together, starts them together, and returns the seconds from the start until all are ready.
