@@ -20,7 +20,7 @@ INSTALLED = TOP / "build/frameworks"
 PYTHON = INSTALLED / "python"
 GORM = INSTALLED / "gorm"
 HIBERNATE = INSTALLED / "hibernate"
-MAVEN_GOAL = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
+MAVEN_GOAL = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
 JVM_OPTIONS = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]  # these suit short runs
 
 

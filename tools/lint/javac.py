@@ -23,10 +23,10 @@ OWN_PROJECTS = {
 OWN_DEPENDENCY = re.compile(
     r"<dependency>\s*<groupId>rqlitepp</groupId>\s*<artifactId>(.*?)</artifactId>.*?</dependency>", re.S
 )
-MAVEN_GOAL = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath"
+MAVEN_GOAL = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath"
 GSON = "/usr/share/java/gson.jar"
 # path and classfile are about the libraries' jars.
-OPTIONS = ["-Xlint:all,-path,-classfile", "-Xmaxwarns", "1000", "-proc:none", "-encoding", "UTF-8"]
+OPTIONS = ["-Xlint:all,-path,-classfile", "-Xmaxwarns", "1000", "-proc:none", "--release", "25"]
 
 
 def project(name: str) -> Path:
