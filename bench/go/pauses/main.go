@@ -8,7 +8,7 @@ import (
 	"encoding/json"
 	"log"
 	"os"
-	"sort"
+	"slices"
 	"syscall"
 	"time"
 
@@ -35,7 +35,7 @@ func insert(statement *sql.Stmt, rate, writes int) []time.Duration {
 		latencies[i] = time.Since(due)
 		timing.Check(err)
 	}
-	sort.Slice(latencies, func(i, j int) bool { return latencies[i] < latencies[j] })
+	slices.Sort(latencies)
 	return latencies
 }
 

@@ -39,7 +39,7 @@ var works = map[string]func(db *sql.DB, key int) float64{
 	"batch": func(db *sql.DB, key int) float64 {
 		tx := must(db.Begin())
 		insert := must(tx.Prepare(insertEvent))
-		for i := 0; i < 100; i++ {
+		for i := range 100 {
 			must(insert.Exec(key+i, "imported"))
 		}
 		timing.Check(tx.Commit())

@@ -5,7 +5,7 @@ import (
 	"log"
 	"math/rand"
 	"os"
-	"sort"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -27,10 +27,8 @@ func RunEvery(
 	var mutex sync.Mutex // guards calls and latencies
 	var calls int
 	var latencies []time.Duration
-	for client := 0; client < clients; client++ {
-		running.Add(1)
-		go func(client int) {
-			defer running.Done()
+	for client := range clients {
+		running.Go(func() {
 			random := rand.New(rand.NewSource(int64(from.Nanosecond() + client)))
 			for begun := time.Now(); begun.Before(until); begun = time.Now() {
 				transaction(client, random)
@@ -43,13 +41,13 @@ func RunEvery(
 				mutex.Unlock()
 				time.Sleep(interval - ended.Sub(begun))
 			}
-		}(client)
+		})
 	}
 	running.Wait()
 	if len(latencies) == 0 {
 		log.Fatal("no transaction has committed")
 	}
-	sort.Slice(latencies, func(i, j int) bool { return latencies[i] < latencies[j] })
+	slices.Sort(latencies)
 	percentile := func(percent int) float64 { return latencies[(len(latencies)-1)*percent/100].Seconds() * 1000 }
 	return map[string]any{
 		"rate": float64(len(latencies)) / float64(seconds), "committed": calls,

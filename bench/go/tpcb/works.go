@@ -15,7 +15,7 @@ var works = map[string]func(w *workload, account int) error{
 		return w.statements[selectAccount].QueryRow(account).Scan(new(int64))
 	},
 	"page": func(w *workload, account int) error {
-		for i := 0; i < 10; i++ {
+		for i := range 10 {
 			if err := w.statements[selectAccount].QueryRow(1 + (account+i)%100_000).Scan(new(int64)); err != nil {
 				return err
 			}
@@ -28,7 +28,7 @@ var works = map[string]func(w *workload, account int) error{
 			return err
 		}
 		defer tx.Rollback()
-		for i := 0; i < 3; i++ {
+		for range 3 {
 			if err := tx.Stmt(w.statements[selectAccount]).QueryRow(account).Scan(new(int64)); err != nil {
 				return err
 			}

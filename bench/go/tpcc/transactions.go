@@ -4,11 +4,12 @@ package main
 // the same order, so PostgreSQL has no deadlock to retry.
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
 	"log"
-	"sort"
+	"slices"
 	"time"
 
 	"bench/timing"
@@ -78,9 +79,8 @@ func (t terminal) orderLines() []orderLine {
 			lines[i].supplier = t.otherWarehouse()
 		}
 	}
-	sort.Slice(lines, func(i, j int) bool {
-		a, b := lines[i], lines[j]
-		return a.item < b.item || a.item == b.item && a.supplier < b.supplier
+	slices.SortFunc(lines, func(a, b orderLine) int {
+		return cmp.Or(cmp.Compare(a.item, b.item), cmp.Compare(a.supplier, b.supplier))
 	})
 	if t.chance(1) {
 		lines[len(lines)-1].item = t.items + 1
