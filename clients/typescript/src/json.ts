@@ -112,7 +112,7 @@ export class JsonReader {
     for (; ; this.#extend()) {
       const window = this.#window;
       let at = this.#at;
-      for (const end = window.length; at < end && depth > 0; ) {
+      for (const end = window.length; at < end && depth > 0;) {
         const byte = window[at++];
         if (byte === QUOTE) isInString = !isInString;
         else if (isInString) at += byte === BACKSLASH ? 1 : 0;

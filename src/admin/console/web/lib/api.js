@@ -237,7 +237,7 @@ const kRetryTime = 20_000;
  * @param {URL} url @param {RequestInit & {signal: AbortSignal}} init
  */
 async function fetchWhenReady(url, init) {
-  for (const deadline = performance.now() + kRetryTime; ; ) {
+  for (const deadline = performance.now() + kRetryTime; ;) {
     const response = await fetch(url, init);
     const pause = response.status === 503 ? 1000 * Number(response.headers.get("Retry-After")) : 0;
     const effect = response.headers.get(kEffectHeader) ?? "none";

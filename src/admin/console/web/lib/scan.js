@@ -88,7 +88,7 @@ export async function scan(table, shown, { signal, onprogress, pageBytes = kPage
     if (!tx) throw new ApiError("The node did not open a transaction.", 503);
     try {
       total = Number((await select([countOf(table, shown.filters)], { signal, tx }))[0].at(0)[0]);
-      for (let place = null, limit = 16; length < total; ) {
+      for (let place = null, limit = 16; length < total;) {
         try {
           const { rows, decode, size } = await read(place, limit, tx);
           if (rows.length < limit) break;
