@@ -1,11 +1,13 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(rqlitepp VERSION 10.0.0 LANGUAGES C CXX)
 set(RQ_RELEASE 7)  # our own number (docs/operate/upgrading.md#releases); the version above is that of the API
 set(RQ_PACKAGE_VERSION ${PROJECT_VERSION}+release${RQ_RELEASE})
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_C_STANDARD 23)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 

@@ -2,8 +2,8 @@
 find_package(Threads REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_package(Protobuf REQUIRED)
-# The system's own before any on PATH: the tests import modules from its packages.
-find_program(Python3_EXECUTABLE python3 HINTS /usr/bin REQUIRED)
+# The tests import modules from the virtual environment that ./dev makes.
+find_program(Python3_EXECUTABLE python3 HINTS ${CMAKE_SOURCE_DIR}/build/python/bin REQUIRED)
 if(RQ_TESTS)
   find_package(GTest REQUIRED)
 endif()
@@ -48,7 +48,7 @@ target_compile_definitions(dep_boost INTERFACE
   BOOST_BEAST_USE_STD_STRING_VIEW BOOST_DISABLE_PRAGMA_MESSAGE)
 target_link_libraries(dep_boost INTERFACE Threads::Threads)
 
-# Debian 12's RapidJSON has an unused operator that assigns to a constant, which clang 19 rejects. A copy deletes it.
+# Debian 12's RapidJSON has an unused operator that assigns to a constant, which compilers reject. A copy deletes it.
 find_path(RQ_RAPIDJSON rapidjson/document.h REQUIRED)
 file(COPY ${RQ_RAPIDJSON}/rapidjson DESTINATION ${CMAKE_BINARY_DIR}/generated PATTERN document.h EXCLUDE)
 file(READ ${RQ_RAPIDJSON}/rapidjson/document.h document)

@@ -8,13 +8,13 @@ function(rq_write_licenses target directory)
   foreach(variable ${variables})
     list(APPEND files ${${variable}})
   endforeach()
-  foreach(header boost/version.hpp rapidjson/rapidjson.h tl/expected.hpp toml++/toml.h)
+  foreach(header boost/version.hpp rapidjson/rapidjson.h toml++/toml.h)
     unset(file)
     find_file(file ${header} REQUIRED NO_CACHE)
     list(APPEND files ${file})
   endforeach()
   foreach(archive libstdc++.a libgcc.a ${ARGN})
-    execute_process(COMMAND ${CMAKE_CXX_COMPILER} -print-file-name=${archive} OUTPUT_VARIABLE file
+    execute_process(COMMAND ${RQ_GCC} -print-file-name=${archive} OUTPUT_VARIABLE file
                     OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
     list(APPEND files ${file})
   endforeach()
@@ -23,6 +23,7 @@ function(rq_write_licenses target directory)
   file(MAKE_DIRECTORY ${directory})
   add_custom_command(OUTPUT ${directory}/licenses.cc ${directory}/licenses.txt ${directory}/sbom.cdx.json
     COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/third_party.py --version=${RQ_PACKAGE_VERSION}
+            --gcc-version=${RQ_GCC_VERSION}
             --rust-target=${RQ_RUST_TARGET} --crates=${RQ_CRATES} --sqlite=${sqlite_dir} --output=${directory} ${files}
     # After the crates, because cargo runs one command at a time.
     DEPENDS ${CMAKE_SOURCE_DIR}/tools/third_party.py ${CMAKE_SOURCE_DIR}/LICENSE ${RQ_RUST_ARCHIVE} ${installed}

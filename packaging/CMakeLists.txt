@@ -47,9 +47,10 @@ string(TOLOWER rqlite-${RQ_PACKAGE_VERSION}-${CMAKE_SYSTEM_NAME}-${CMAKE_SYSTEM_
 foreach(program rqlited rqlite rqbench)
   add_executable(${program}_static EXCLUDE_FROM_ALL $<TARGET_OBJECTS:${program}>)
   get_target_property(libraries ${program} LINK_LIBRARIES)
-  list(REMOVE_ITEM libraries -static-libstdc++)  # after it, clang would look for a shared libc
   target_link_libraries(${program}_static PRIVATE ${libraries})
-  target_link_options(${program}_static PRIVATE -static-pie $<TARGET_PROPERTY:${program},LINK_OPTIONS>)
+  get_target_property(options ${program} LINK_OPTIONS)
+  list(REMOVE_ITEM options -static-libstdc++)  # after it, clang would look for a shared libc
+  set_property(TARGET ${program}_static PROPERTY LINK_OPTIONS -static-pie ${options})
   set_target_properties(${program}_static PROPERTIES OUTPUT_NAME ${program} LINKER_LANGUAGE CXX
     RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/static)
   # So that each program has the versions that its SBOM names.

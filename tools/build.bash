@@ -33,8 +33,9 @@ configure() { # PRESET [VARIABLE=VALUE...]
   local preset=$1 directory=build/$1 compiler=g++ previous setting
   shift
   previous=$(cat "$directory/compiler" 2> /dev/null) || true
-  [ "$preset" != release ] || compiler=${CXX:-${previous:-clang++-19}}
-  if [ "$compiler" = clang++-19 ]; then install_missing build clang; else install_missing build; fi
+  [ "$preset" != release ] || compiler=${CXX:-${previous:-clang++-22}}
+  [ -n "${CXX:-}" ] || compiler=${compiler/clang++-19/clang++-22} # the default of earlier versions
+  if [ "$compiler" = clang++-22 ]; then install_missing build clang; else install_missing build; fi
   command -v "${compiler%% *}" > /dev/null || die "the compiler $compiler was not found; check CXX"
   [ "$preset" != release-arm64 ] || install_arm64
   if [ "$compiler" != "$previous" ] || [ ! -f "$directory/build.ninja" ]; then
@@ -119,14 +120,15 @@ record_profile() {
 # Fills the directory that the packages carry. build/release/package also gets the wheel, the jars and the npm package.
 build_drivers() { # DIRECTORY
   local drivers=$1 package=build/release/package name
-  install_packages python3-pip python3-setuptools python3-wheel
+  install_python_packages
+  # The drivers also support Debian's versions.
   command -v javac > /dev/null || install_packages default-jdk-headless
   command -v mvn > /dev/null || install_packages maven
   command -v npm > /dev/null || install_packages npm
   rm -rf "$drivers" build/release/python $package/*.whl # the wheel's name has the version
   mkdir -p "$drivers" $package
   cp -r clients/python build/release/python # setuptools writes into its source
-  /usr/bin/python3 -m pip wheel -q --no-build-isolation --no-index -w "$drivers" build/release/python
+  python3 -m pip wheel -q --no-build-isolation --no-index -w "$drivers" build/release/python
   clients/typescript/build "$drivers/rqlitepp.tgz"
   cp -r clients/go "$drivers/go"
   clients/java/publish "$drivers/maven"

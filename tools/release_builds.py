@@ -62,11 +62,13 @@ def use_current_rust_profiles(source: Path) -> None:
 
 
 def build_environment(source: Path) -> dict[str, str]:
-    """Selects clang, which is faster than GCC, if the release supports it."""
+    """Selects Debian's GCC, for which the releases were written, or clang with its library, which is faster."""
     environment = {**os.environ, "GLIBC_TUNABLES": os.environ.get("RQ_FAST_MALLOC", "")}  # see tools/build.bash
-    script, clang = source / "tools/build.bash", "clang++-19"
-    if script.exists() and clang in script.read_text() and shutil.which(clang):
-        environment.setdefault("CXX", clang)
+    environment |= {"CC": "/usr/bin/gcc", "CXX": "/usr/bin/g++"}
+    script, clang = source / "tools/build.bash", "clang++-22"
+    if script.exists() and "clang++" in script.read_text() and shutil.which(clang):
+        libgcc = Path(subprocess.check_output([environment["CXX"], "-print-libgcc-file-name"], text=True).strip())
+        environment["CXX"] = f"{clang} --gcc-install-dir={libgcc.parent}"
     return environment
 
 

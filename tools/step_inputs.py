@@ -12,7 +12,7 @@ from fnmatch import fnmatch
 from pathlib import Path
 
 COMMON = ["src/*", "dev", "CMake*", "Cargo.*", "cmake/*", "tools/*.bash", "tools/cargo", "tools/layers.txt"]
-COMMON += ["tools/packages.txt", "tools/unity.py", "tools/isolated", "tools/suite.py"]
+COMMON += ["tools/packages.txt", "tools/unity.py", "tools/isolated", "tools/suite.py", "tests/requirements.txt"]
 UNIT_TESTS = ["src/*_test.*", "src/*/test_*"]
 MODULE = re.compile(r"^\s*(?:from|import) (\w+)|(\w+)\.py[\"']", re.M)  # imported, or named in a string to be run
 PAGE = re.compile(r"[\"'/]((?:docs|examples)/[\w./-]+)[\"']")
@@ -47,9 +47,9 @@ def inputs(top: Path, files: list[str], patterns: list[str]) -> set[str]:
 
 
 def compilers(top: Path) -> str:
-    """As `configure` in build.bash chooses them. The cross compiler has the version of g++."""
+    """As `configure` in build.bash chooses them."""
     previous = top / "build/release/compiler"
-    release = os.environ.get("CXX") or (previous.read_text() if previous.exists() else "clang++-19")
+    release = os.environ.get("CXX") or (previous.read_text() if previous.exists() else "clang++-22")
     commands = [[*program.split(), "--version"] for program in ("g++", "rustc", release)]
     return "".join(subprocess.check_output(command, text=True) for command in commands)
 

@@ -1,7 +1,6 @@
 # What ./dev installs, chosen by what the system's apt offers. Sourced by ./dev, which defines say and die.
 #
 # A package may be given as 'a | b'. Nothing is installed unless everything is available.
-rust_min=1.88
 
 as_root() {
   if [ "$(id -u)" = 0 ]; then "$@"; else
@@ -36,6 +35,11 @@ first_offered() {
   return 1
 }
 
+all_offered() {
+  local wanted
+  for wanted in "$@"; do first_offered "$wanted" > /dev/null || return; done
+}
+
 cannot_install() {
   die "nothing was installed, because this system ($(os_release PRETTY_NAME)) does not offer:$(printf '\n  %s' "$@")
 Debian 12 and 13 are supported. Elsewhere, install the equivalents and see docs/design/building.md."
@@ -47,60 +51,26 @@ debian_mirror() {
   apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sed -n '1s|/$||p'
 }
 
-# ---- Rust
-
-rust_ok() {
-  command -v rustc > /dev/null && command -v cargo > /dev/null &&
-    at_least "$rust_min" "$(rustc --version 2> /dev/null | awk '{print $2}')"
-}
-
-# Ubuntu's recent compilers are not on PATH.
-find_rust() {
-  local directory
-  for directory in /usr/lib/rust-1.*/bin; do rust_ok || [ ! -d "$directory" ] || PATH=$directory:$PATH; done
-}
-
-# What follows "rustc" in the name of a package that is recent enough: nothing, -web or -1.89.
-offered_rust() {
-  local package
-  for package in rustc rustc-web $(apt-cache pkgnames rustc-1. | grep -E '^rustc-1\.[0-9]+$' | sort -rV); do
-    if at_least "$rust_min" "$(offered_version "$package")"; then
-      echo "${package#rustc}"
-      return
-    fi
-  done
-  return 1
-}
-
-# Debian publishes recent compilers among its security updates. The source stays only if the command then succeeds.
-add_security_updates() { # PURPOSE COMMAND...
+# Debian publishes recent compilers among its security updates. The source stays only if all packages are then offered.
+add_security_updates() { # PACKAGE...
   local suite mirror list=${RQ_APT_SOURCES:-/etc/apt/sources.list.d}
   suite=$(os_release VERSION_CODENAME)-security mirror=$(debian_mirror)
   list+=/$suite.list
   [ "$(os_release ID)" = debian ] && [[ $mirror == */debian ]] && [ ! -e "$list" ] || return 0
-  say "adding $suite to apt's sources, for $1"
+  say "adding $suite to apt's sources"
   echo "deb $mirror-security $suite main" | as_root tee "$list" > /dev/null
-  apt_get update && "${@:2}" > /dev/null && return
+  apt_get update && all_offered "$@" && return
   as_root rm "$list"
 }
 
-# ---- installing
-
-# In the arguments, RUST stands for the suffix of offered_rust.
 install_packages() {
-  local wanted missing=() chosen=() absent=() rust=''
+  local wanted missing=() chosen=() absent=()
   for wanted in "$@"; do is_installed "$wanted" || missing+=("$wanted"); done
   [ ${#missing[@]} != 0 ] || return 0
-  command -v apt-get > /dev/null || cannot_install "${missing[@]//RUST/ $rust_min or later}"
+  command -v apt-get > /dev/null || cannot_install "${missing[@]}"
   apt_get update
-  for wanted in "${missing[@]}"; do
-    [[ $wanted == *RUST* ]] || chosen+=("$(first_offered "$wanted")") || absent+=("$wanted")
-  done
-  if [[ ${missing[*]} == *RUST* ]]; then
-    [ ${#absent[@]} != 0 ] || offered_rust > /dev/null || add_security_updates "Rust $rust_min or later" offered_rust
-    rust=$(offered_rust) || absent+=("rustc and cargo $rust_min or later")
-    for wanted in "${missing[@]}"; do [[ $wanted != *RUST* ]] || chosen+=("${wanted//RUST/$rust}"); done
-  fi
+  all_offered "${missing[@]}" || add_security_updates "${missing[@]}"
+  for wanted in "${missing[@]}"; do chosen+=("$(first_offered "$wanted")") || absent+=("$wanted"); done
   [ ${#absent[@]} = 0 ] || cannot_install "${absent[@]}"
   say "installing: ${chosen[*]}"
   apt_get install -y --no-install-recommends "${chosen[@]}" > /dev/null
@@ -121,30 +91,19 @@ install_missing() { # SECTION... of tools/packages.txt
   done < tools/packages.txt
   # cargo needs root certificates; a machine that has a bundle of its own keeps it as it is.
   [ -s /etc/ssl/certs/ca-certificates.crt ] || wanted+=(ca-certificates)
-  if [[ " $* " == *' all '* ]]; then # any version of these will do
-    command -v npm > /dev/null || wanted+=(npm)
-    command -v go > /dev/null || wanted+=(golang-go)
-    command -v javac > /dev/null || wanted+=(default-jdk-headless)
-  fi
-  find_rust
-  rust_ok || wanted+=(rustcRUST cargoRUST)
   install_packages "${wanted[@]}"
-  find_rust
-  rust_ok || die "rustc $rust_min or later is needed, but the one on PATH is: $(rustc --version 2>&1)"
+  install_build_toolchains
+  [[ " $* " == *' all '* ]] || return 0
+  require "The tests of the drivers need them." go javac mvn node
+  install_python_packages
 }
 
 install_linters() {
   has_linters || return 0
-  local tidy=clang-tidy-22
-  is_installed $tidy || { apt_get update && first_offered $tidy > /dev/null; } || add_security_updates $tidy first_offered $tidy
   install_missing lint
   # Those of Rust must be of the same toolchain as rustc.
   cargo clippy --version > /dev/null 2>&1 && rustfmt --version > /dev/null 2>&1 && return
-  if command -v rustup > /dev/null; then
-    rustup component add clippy rustfmt
-  else
-    install_packages rustRUST-clippy rustfmtRUST
-  fi
+  rustup component add clippy rustfmt
 }
 
 # The compilers and libraries that build for arm64 on another architecture.
@@ -159,10 +118,7 @@ install_arm64() {
     wanted+=("$library-dev:arm64")
   done
   install_packages "${wanted[@]}"
-  [ ! -d "$(rustc --print target-libdir --target $target)" ] || return 0
-  command -v rustup > /dev/null && rustup target add $target && return
-  install_packages rustcRUST cargoRUST libstd-rustRUST-dev:arm64
-  PATH=/usr/bin:$PATH
+  [ -d "$(rustc --print target-libdir --target $target)" ] || rustup target add $target
 }
 
 # Unpacks packages into a new directory. Installing them would also start a server.

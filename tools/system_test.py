@@ -36,7 +36,7 @@ def install(system, offered, security=""):
         (directory / "offered").write_text(offered + "\n")
         (directory / "security").write_text(security + "\n")
         variables = [f"D={name}", f"RQ_OS_RELEASE={name}/os-release", f"RQ_APT_SOURCES={name}/sources"]
-        command = ["env", *variables, "bash", "-c", STUBS, "bash", "boost81 | boost83", "rustcRUST", "cargoRUST"]
+        command = ["env", *variables, "bash", "-c", STUBS, "bash", "boost81 | boost83", "clang-22"]
         done = subprocess.run(command, cwd=TOP, stdout=subprocess.PIPE, text=True, check=False)
         return done.stdout.strip(), [file.read_text().strip() for file in (directory / "sources").iterdir()]
 
@@ -44,28 +44,44 @@ def install(system, offered, security=""):
 class Packages(unittest.TestCase):
     def test_debian_gets_the_security_updates_of_its_own_release(self):
         self.assertEqual(
-            install("debian trixie", "boost83 1.83\nrustc 1.85.0", "rustc-web 1.96.0"),
-            (
-                "installed boost83 rustc-web cargo-web",
-                ["deb http://mirror.invalid/debian-security trixie-security main"],
-            ),
+            install("debian trixie", "boost83 1.83", "clang-22 22.1.8"),
+            ("installed boost83 clang-22", ["deb http://mirror.invalid/debian-security trixie-security main"]),
         )
 
-    def test_ubuntu_gets_a_versioned_rust_and_no_source(self):
-        self.assertEqual(
-            install("ubuntu noble", "boost83 1.83\nrustc 1.75.0\nrustc-1.82 1.82.0\nrustc-1.89 1.89.0"),
-            ("installed boost83 rustc-1.89 cargo-1.89", []),
-        )
+    def test_no_source_is_added_if_everything_is_offered(self):
+        self.assertEqual(install("debian trixie", "boost83 1.83\nclang-22 22.1.8"), ("installed boost83 clang-22", []))
 
     def test_nothing_changes_if_anything_is_not_offered(self):
         for system, offered, security, needed in (
-            ("ubuntu jammy", "boost81 1.81\nrustc 1.75.0", "rustc-web 1.96.0", "rustc and cargo 1.88"),
-            ("debian bullseye", "boost81 1.81", "rustc-web 1.78.0", "rustc and cargo 1.88"),
-            ("debian bullseye", "", "rustc-web 1.96.0", "boost81 | boost83"),
+            ("ubuntu jammy", "boost81 1.81", "clang-22 22.1.8", "clang-22"),
+            ("debian bullseye", "boost81 1.81", "clang-19 19.1.7", "clang-22"),
+            ("debian bullseye", "", "clang-22 22.1.8", "boost81 | boost83"),
         ):
             output, sources = install(system, offered, security)
             self.assertTrue(output.startswith("nothing was installed") and needed in output, output)
             self.assertEqual(sources, [])
+
+
+class Toolchains(unittest.TestCase):
+    def problems(self, rustc, go):
+        script = f"""
+            die() {{ echo "$*"; }}
+            . tools/system.bash; . tools/toolchains.bash
+            rustc() {{ {rustc}; }}
+            go() {{ {go}; }}
+            require advice rustc go"""
+        return subprocess.check_output(["bash", "-euo", "pipefail", "-c", script], cwd=TOP, text=True).splitlines()[
+            1:-1
+        ]
+
+    def test_versions_are_compared_as_numbers(self):
+        self.assertEqual(self.problems("echo rustc 1.100.0", "echo go version go1.100 linux/amd64"), [])
+
+    def test_each_old_or_missing_program_is_named(self):
+        self.assertEqual(
+            self.problems("echo rustc 1.99.1", "return 127"),
+            ["  rustc 1.100 or later (found: 1.99.1)", "  go 1.27 or later (found: none)"],
+        )
 
 
 class Upgrades(unittest.TestCase):

@@ -17,6 +17,7 @@ from urllib.parse import quote
 
 TOP = Path(__file__).resolve().parents[1]
 COMMON_LICENSES = Path("/usr/share/common-licenses")
+GCC_LIBRARIES = ("libstdc++.a", "libgcc.a")
 LITERAL_CHARACTERS = 8000  # compilers limit the length of one string literal
 
 
@@ -49,7 +50,13 @@ def debian_package(package: str) -> Component:
     return Component("package", name, version, read(notice) if notice.exists() else f"See {notice}.", purl)
 
 
-def system_libraries(files: list[Path]) -> Iterator[Component]:
+def gcc_library(name: str, version: str) -> Component:
+    notice = "Copyright Free Software Foundation, Inc. Used under the GCC Runtime Library Exception 3.1 to the GPL 3."
+    terms, cpe = "GPL-3.0-or-later WITH GCC-exception-3.1", f"cpe:2.3:a:gnu:gcc:{version}:*:*:*:*:*:*:*"
+    return Component("library", name, version, notice, f"pkg:generic/{quote(name)}@{version}", terms, cpe)
+
+
+def system_libraries(files: list[Path], gcc_version: str) -> Iterator[Component]:
     """A library that dpkg has not installed is listed by the name of its file."""
     paths, found = [str(file.resolve(strict=True)) for file in files], ""
     if shutil.which("dpkg-query"):
@@ -59,8 +66,11 @@ def system_libraries(files: list[Path]) -> Iterator[Component]:
         found = search.stdout
     packages = {path: package for package, path in re.findall(r"^([^\s,]+)(?:, .*)?: (/.*)$", found, re.M)}
     yield from map(debian_package, set(packages.values()))
-    for path in set(paths) - set(packages):
-        yield Component("library", Path(path).name, "", "It is not from a Debian package; see its source.")
+    for path in map(Path, set(paths) - set(packages)):
+        if path.name in GCC_LIBRARIES:
+            yield gcc_library(path.stem, gcc_version)
+        else:
+            yield Component("library", path.name, "", "It is not from a Debian package; see its source.")
 
 
 def crate(directory: Path) -> Component:
@@ -151,6 +161,7 @@ def cpp_source(text: str) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--version", required=True, help="of the packages")
+    parser.add_argument("--gcc-version", required=True, help="of libstdc++ and libgcc")
     parser.add_argument("--rust-target", default="", help="of a cross-build")
     parser.add_argument("--crates", type=Path, required=True, help="the directory of the vendored crates")
     parser.add_argument("--sqlite", type=Path, required=True, help="the directory of sqlite3.h")
@@ -158,7 +169,8 @@ def main() -> None:
     parser.add_argument("files", type=Path, nargs="+", help="an archive or header of each library of the system")
     options = parser.parse_args()
     rust = rust_libraries(options.crates, options.rust_target)
-    components = sorted({sqlite(options.sqlite), *system_libraries(options.files), *rust, *console_libraries()})
+    system = system_libraries(options.files, options.gcc_version)
+    components = sorted({sqlite(options.sqlite), *system, *rust, *console_libraries()})
     text = notices(components)
     files = {"licenses.txt": text, "licenses.cc": cpp_source(text), "sbom.cdx.json": sbom(components, options.version)}
     for name, content in files.items():

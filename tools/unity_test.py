@@ -56,7 +56,7 @@ class UnityTest(unittest.TestCase):
         for source, files in zip(sources, units, strict=True):
             main = "int main() { return outer::inner::second(); }\n" if files[-1].name == "b.cc" else ""
             source.write_text("".join(f'#include "{path}"\n' for path in files) + main)
-        subprocess.run(["c++", "-std=c++20", "-w", "-o", top / "program", *sources], check=True)
+        subprocess.run(["c++", "-std=c++23", "-w", "-o", top / "program", *sources], check=True)
         return subprocess.run([top / "program"], check=False).returncode
 
     def test_a_private_name_never_reaches_a_file_that_mentions_it(self):

@@ -2,6 +2,8 @@
 FROM debian:bookworm AS build
 # git tells the build its commit.
 RUN apt-get update && apt-get install -y --no-install-recommends git
+# ./dev installs GCC, CMake and Python with it.
+COPY --from=mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
 COPY . /src
 WORKDIR /src
 RUN ./dev build && cmake --install build/release --prefix /out

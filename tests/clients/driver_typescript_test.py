@@ -26,7 +26,7 @@ def run_workers(cluster):
             return any(worker.poll() is not None for worker in workers)
 
         goals = [count + 4 for count in progress()]
-        wait_for(lambda: has_failed() or all(map(int.__ge__, progress(), goals)), "the workers", 180)
+        wait_for(lambda: has_failed() or all(map(int.__ge__, progress(), goals, strict=True)), "the workers", 180)
         assert not has_failed(), "a worker has failed"
 
     with contextlib.ExitStack() as stack:

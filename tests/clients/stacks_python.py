@@ -1,12 +1,11 @@
 """The frameworks that run on the Python driver."""
 
 import os
-import re
 import shutil
 import tempfile
 from pathlib import Path
 
-from installation import HERE, Availability, Missing, Python, build, call
+from installation import HERE, Availability, Python, build, call
 
 
 class PythonDriver(Python):
@@ -28,34 +27,24 @@ class PythonDriver(Python):
         return command, version
 
 
-class OnNewestPython(PythonDriver):
-    """The other entries use the Python that runs the tests, which in Debian 12 is the oldest supported one."""
+class OnOldestPython(PythonDriver):
+    """Debian 12's Python is the oldest that the driver supports, and gets the oldest supported Django."""
 
     def install(self, folder: str) -> tuple[list[str], str]:
         if not Path(folder, "installed").exists():
-            call("python3 -m venv", [newest_python(), "-m", "venv", "--clear", "venv"], folder)
+            call("python3 -m venv", ["/usr/bin/python3", "-m", "venv", "--clear", "venv"], folder)
             call("pip install", [f"{folder}/venv/bin/python", "-m", "pip", "install", "-q", *self.packages], folder)
             Path(folder, "installed").touch()
         command, version = super().install(folder)
         return command, f"{version} on {call('python -V', [command[0], '-V'], folder).strip()}"
 
 
-def newest_python() -> str:
-    """Of those on the PATH and in pyenv, whose shims also exist for versions that they refuse to run."""
-    folders = [*Path.home().glob(".pyenv/versions/*/bin"), *map(Path, os.get_exec_path())]
-    paths = [path for folder in folders if folder.name != "shims" for path in folder.glob("python3.*")]
-    found = {int(path.suffix[1:]): path for path in paths if re.fullmatch(r"python3\.\d+", path.name)}
-    if max(found, default=0) < 12:
-        raise Missing("no Python 3.12 or later on the PATH or in pyenv")
-    return str(found[max(found)])
-
-
 APPLICATIONS = ("driver_applications_test.py", "celery", "optuna", "pandas", "greenlet")
 CLIENTS = {
     "rqlitepp-apps": PythonDriver(*APPLICATIONS),
-    "rqlitepp-apps-new": OnNewestPython(*APPLICATIONS),
-    "rqlitepp-django-new": OnNewestPython("driver_django_test.py", "django", source="django"),
-    "rqlitepp-workers-new": OnNewestPython("driver_workers_test.py", "django"),
+    "rqlitepp-apps-old": OnOldestPython(*APPLICATIONS),
+    "rqlitepp-django-old": OnOldestPython("driver_django_test.py", "django", source="django"),
+    "rqlitepp-workers-old": OnOldestPython("driver_workers_test.py", "django"),
     "rqlitepp-mlflow": PythonDriver("driver_mlflow_test.py", "mlflow-skinny", "alembic", "pandas"),
     "rqlitepp-sqlalchemy": PythonDriver("driver_sqlalchemy_test.py", "sqlalchemy", "greenlet", "alembic", "pytest"),
     "rqlitepp-django": PythonDriver("driver_django_test.py", "django", source="django"),

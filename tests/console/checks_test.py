@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The console in a headless browser, against three real nodes.
 
 usage: checks_test.py [name...]    only the checks whose names have this in them

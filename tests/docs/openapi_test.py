@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Compares docs/openapi.yaml with real nodes: routes, methods, parameters, permissions, requests and responses.
 
 Runs with Debian's python3, which has yaml and jsonschema.

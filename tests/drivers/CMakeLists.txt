@@ -6,6 +6,9 @@ function(driver_test name script)
 endfunction()
 
 driver_test(python python_test.py)
+# On Debian 12, this is the oldest Python that the driver supports.
+rq_test(NAME driver_python_oldest COMMAND ${isolated} /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/python_test.py)
+set_tests_properties(driver_python_oldest PROPERTIES LABELS driver TIMEOUT 1800 ENVIRONMENT "${environment}")
 driver_test(python_waiting waiting_test.py)
 driver_test(python_interleavings interleavings_test.py)
 driver_test(python_row_locks row_locks_test.py)

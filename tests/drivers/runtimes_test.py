@@ -89,7 +89,14 @@ def test_gunicorn_with_gevent_and_preload():
     with secure_node() as (node, url), socket.create_server(("127.0.0.1", 0)) as listener:
         address = f"http://127.0.0.1:{listener.getsockname()[1]}"
         options = ["--preload", "--worker-class=gevent", "--workers=2", "--log-level=warning"]
-        command = ["gunicorn", *options, f"--bind=fd://{listener.fileno()}", "gunicorn_application"]
+        command = [
+            sys.executable,
+            "-m",
+            "gunicorn",
+            *options,
+            f"--bind=fd://{listener.fileno()}",
+            "gunicorn_application",
+        ]
         environment = {**os.environ, "DATABASE_URL": url, "PYTHONPATH": f"{HERE}:{CLIENTS}/python"}
         with (
             subprocess.Popen(command, env=environment, pass_fds=[listener.fileno()]) as server,

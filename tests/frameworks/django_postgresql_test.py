@@ -70,7 +70,7 @@ def verdict(code, action):
     """The outcome's category, or None after printing a difference."""
     try:
         expected = outcome(action, "reference")
-    except (EmptyResultSet, FullResultSet, TypeError):  # Django cannot compile it for PostgreSQL
+    except EmptyResultSet, FullResultSet, TypeError:  # Django cannot compile it for PostgreSQL
         return "invalid"
     if isinstance(expected, ProgrammingError):
         return "invalid"

@@ -67,7 +67,7 @@ def is_refusal(result):
 def same(a, b):
     """Fractions may differ in their last digits. Errors are equal if their classes are."""
     if isinstance(a, list | tuple) and isinstance(b, list | tuple):
-        return len(a) == len(b) and all(map(same, a, b))
+        return len(a) == len(b) and all(map(same, a, b, strict=True))
     if isinstance(a, dict) and isinstance(b, dict):
         return a.keys() == b.keys() and all(same(a[key], b[key]) for key in a)
     if {type(a), type(b)} <= {int, float, Decimal} and {type(a), type(b)} != {int}:

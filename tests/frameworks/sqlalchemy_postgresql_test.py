@@ -46,7 +46,7 @@ def outcome(engine, statement, parameters=None):
 def difference(got, wanted):
     """The first values that differ, if any. Whether sum() gives an int or a Decimal depends on the integer's width."""
     if isinstance(wanted, list | tuple) and type(got) is type(wanted) and len(got) == len(wanted):
-        return next(filter(None, map(difference, got, wanted)), None)
+        return next(filter(None, map(difference, got, wanted, strict=True)), None)
     if type(got) is type(wanted) and isinstance(wanted, float | Decimal):
         is_same = math.isclose(got, wanted, rel_tol=1e-14, abs_tol=1e-9)
     else:

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Takes the picture of the console that the manual shows, docs/reference/console.png, from a cluster of `rqlited init`.
 
 usage: screenshots.py [FOLDER]

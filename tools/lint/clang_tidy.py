@@ -61,6 +61,12 @@ def flags_for(path: Path, known: dict[Path, list[str]]) -> list[str]:
 
 
 @functools.cache
+def gcc_directory() -> Path:
+    """Selects the standard library of the build (cmake/Compiler.cmake)."""
+    return Path(subprocess.check_output(["c++", "-print-libgcc-file-name"], text=True).strip()).parent
+
+
+@functools.cache
 def digest(path: str) -> str:
     return hashlib.sha256(Path(path).read_bytes()).hexdigest()
 
@@ -92,7 +98,7 @@ def check(top: Path, build: Path, passed: Path, files: list[str]) -> list[str]:
         checked_headers.update(own)
         header_filter = "/(" + "|".join(re.escape(each) for each in [*names, *own]) + ")$"
         command = [PROGRAM, "--quiet", f"--config-file={top}/.clang-tidy", "--header-filter=" + header_filter]
-        command += [str(source), "--", "-w", *flags]
+        command += [str(source), "--", "-w", f"--gcc-install-dir={gcc_directory()}", *flags]
         inputs = [*command, *included, *map(digest, [*included, f"{top}/.clang-tidy"])]
         stamp = passed / hashlib.sha256("\n".join(inputs).replace(f"{top}/", "").encode()).hexdigest()
         if stamp.exists():

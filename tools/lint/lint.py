@@ -53,7 +53,7 @@ def rustfmt(files: list[str], fix: bool) -> list[str]:
     problems = []
     for name in files:
         source = (TOP / name).read_text()
-        command = ["rustfmt", "--edition=2021"]
+        command = ["rustfmt", "--edition=2024"]
         done = subprocess.run(command, cwd=TOP, input=source, capture_output=True, text=True, check=False)
         if done.returncode == 0 and done.stdout != source and fix:
             (TOP / name).write_text(done.stdout)

@@ -141,7 +141,7 @@ class LintTest(unittest.TestCase):
                 "Cargo.toml": '[workspace]\nmembers = ["src/a/crate"]\nresolver = "2"\n',
                 "src/a/crate/Cargo.toml": '[package]\nname = "a"\nversion = "0.1.0"\nedition = "2021"\n',
                 "Cargo.lock": 'version = 3\n\n[[package]]\nname = "a"\nversion = "0.1.0"\n',
-                "build/release/compile_commands.json": json.dumps([{"file": source, "command": "c++ -std=c++20"}]),
+                "build/release/compile_commands.json": json.dumps([{"file": source, "command": "c++ -std=c++23"}]),
             }
         )
         shutil.copy(lint.TOP / "tools/cargo", self.top / "tools")

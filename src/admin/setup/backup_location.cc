@@ -14,7 +14,7 @@ constexpr const char* kForms =
     "write s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, azure://ACCOUNT/CONTAINER/PREFIX, or "
     "the absolute path at which the machines mount a directory, such as /mnt/backups";
 
-tl::unexpected<Error> invalid(const std::string& why) { return fail(Errc::BadRequest, "invalid -backup: " + why); }
+std::unexpected<Error> invalid(const std::string& why) { return fail(Errc::BadRequest, "invalid -backup: " + why); }
 
 bool is_name(std::string_view text) {
   return !text.empty() &&

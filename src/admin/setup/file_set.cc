@@ -16,7 +16,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-tl::unexpected<Error> cannot_write(const fs::path& path, int code) {
+std::unexpected<Error> cannot_write(const fs::path& path, int code) {
   return fail(Errc::Io, "cannot write " + path.string() + ": " + lower_case(std::generic_category().message(code)));
 }
 

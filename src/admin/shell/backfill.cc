@@ -11,7 +11,7 @@
 namespace rq::shell {
 namespace {
 
-tl::unexpected<Error> backfill_usage(const std::string& problem) {
+std::unexpected<Error> backfill_usage(const std::string& problem) {
   return fail(Errc::BadRequest,
               problem +
                   "\nusage: .backfill [--from KEY] [--to KEY] [--rows N] [--unchecked] TABLE STATEMENT\n"

@@ -24,7 +24,7 @@ constexpr std::size_t kBcryptBytes = 60, kYescryptDigest = 43;
 constexpr std::array<std::string_view, 7> kKeys = {
     "username", "password", "password_hash", "secondary_password", "secondary_password_hash", "perms", "database"};
 
-tl::unexpected<Error> wrong_type(const rapidjson::Value& value, const std::string& into) {
+std::unexpected<Error> wrong_type(const rapidjson::Value& value, const std::string& into) {
   return fail(Errc::BadRequest, json_mismatch(value, into));
 }
 

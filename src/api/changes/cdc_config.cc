@@ -36,7 +36,7 @@ std::string scheme_of(std::string_view endpoint) {
   return good ? scheme : std::string();
 }
 
-tl::unexpected<Error> no_sink(const std::string& why) {
+std::unexpected<Error> no_sink(const std::string& why) {
   return fail(Errc::BadRequest, "failed to create sink: cdc: " + why);
 }
 

@@ -67,7 +67,7 @@ class WebHook final : public Sink {
       out.emplace_back("X-Rqlite-Signature", signature_of(batch, config_.signature_key, world_.clock.wall()));
     return out;
   }
-  static tl::unexpected<Error> refused(const web::Endpoint& to, const web::Response& response) {
+  static std::unexpected<Error> refused(const web::Endpoint& to, const web::Response& response) {
     std::string why = to.name() + ": HTTP status " + response.status_text();
     if (response.status == 301 || response.status == 302 || response.status == 303)
       why +=

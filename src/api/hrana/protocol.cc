@@ -15,7 +15,7 @@ namespace {
 
 using Json = rapidjson::Value;
 
-tl::unexpected<Error> wrong(std::string text) { return fail(Errc::BadRequest, std::move(text)); }
+std::unexpected<Error> wrong(std::string text) { return fail(Errc::BadRequest, std::move(text)); }
 
 // Null where it is absent or null.
 const Json* member(const Json& object, const char* name) {

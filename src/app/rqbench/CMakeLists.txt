@@ -1,7 +1,7 @@
 add_executable(rqbench main.cc)
 target_compile_options(rqbench PRIVATE ${RQ_WARNINGS})
 rq_precompiled(rqbench)
-target_link_libraries(rqbench PRIVATE rq_config rq_measure rq_shell -static-libstdc++ -static-libgcc)
+target_link_libraries(rqbench PRIVATE rq_config rq_measure rq_shell)
 set_target_properties(rqbench PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 if(CMAKE_BUILD_TYPE STREQUAL "Release")
   target_link_options(rqbench PRIVATE -s)

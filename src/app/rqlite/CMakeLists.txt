@@ -2,7 +2,7 @@ add_executable(rqlite main.cc password.cc profile.cc token.cc ../rqlited/version
 target_compile_options(rqlite PRIVATE ${RQ_WARNINGS})
 rq_precompiled(rqlite)
 target_compile_definitions(rqlite PRIVATE RQ_COMPILER="${RQ_COMPILER}")
-target_link_libraries(rqlite PRIVATE rq_shell rq_auth rq_config -static-libstdc++ -static-libgcc)
+target_link_libraries(rqlite PRIVATE rq_shell rq_auth rq_config)
 # The archive of Rust's crates has the consensus engine, too, which a shell doesn't need.
 target_link_options(rqlite PRIVATE -Wl,--gc-sections)
 add_dependencies(rqlite build_info)

@@ -12,7 +12,7 @@ set_source_files_properties(${CMAKE_BINARY_DIR}/generated/licenses.cc PROPERTIES
 set_source_files_properties(version.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # every commit changes it
 rq_unity(rqlited_parts)
 add_executable(rqlited)
-target_link_libraries(rqlited PRIVATE rqlited_parts -static-libstdc++ -static-libgcc)
+target_link_libraries(rqlited PRIVATE rqlited_parts)
 target_link_options(rqlited PRIVATE -Wl,--gc-sections)         # crates bring much that nobody calls
 set_target_properties(rqlited PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin LINKER_LANGUAGE CXX)
 if(CMAKE_BUILD_TYPE STREQUAL "Release")
@@ -38,7 +38,7 @@ if(RQ_SECOND_ENGINE)
     ${CMAKE_SOURCE_DIR}/tests/cluster/next_engine.cc)
   target_compile_options(rqlited_next PRIVATE ${RQ_WARNINGS})
   target_compile_definitions(rqlited_next PRIVATE RQ_ENGINE_TAG="next")
-  target_link_libraries(rqlited_next PRIVATE rqlited_parts -static-libstdc++ -static-libgcc)
+  target_link_libraries(rqlited_next PRIVATE rqlited_parts)
   target_link_options(rqlited_next PRIVATE -Wl,--wrap=sqlite3_open_v2)
   set_target_properties(rqlited_next PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 endif()

@@ -40,7 +40,7 @@ constexpr std::string_view kBanner =
     " |_|  \\__, |_|_|\\__\\___| |_|   |_|\n"
     "         |_|      SQLite, replicated\n\n";
 
-tl::unexpected<Error> failed(std::string_view what, const Error& error) {
+std::unexpected<Error> failed(std::string_view what, const Error& error) {
   return fail(error.code, std::string(what) + error.text());
 }
 

@@ -32,7 +32,7 @@ bool take(std::string_view& in, T& value) {
 
 bool has(const std::vector<RaftId>& ids, RaftId id) { return std::ranges::find(ids, id) != ids.end(); }
 
-tl::unexpected<Error> cut_short() { return fail(Errc::Corrupt, "membership change cut short"); }
+std::unexpected<Error> cut_short() { return fail(Errc::Corrupt, "membership change cut short"); }
 
 Result<ConfChangeStep> take_step(std::string_view& bytes) {
   std::uint8_t type = 0;

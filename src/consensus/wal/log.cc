@@ -214,8 +214,8 @@ class DiskLog final : public Log {
   bool ends_early(const Segment& segment) const { return segment.ended || is_oversized(segment.capacity); }
   std::string compose(const Batch& batch, Segment& segment);
   std::string path_of(std::string_view name) const { return dir_ + "/" + std::string(name); }
-  tl::unexpected<Error> stop(const Error& why);
-  tl::unexpected<Error> damaged(const Segment& segment, std::uint64_t offset, std::string_view what) const {
+  std::unexpected<Error> stop(const Error& why);
+  std::unexpected<Error> damaged(const Segment& segment, std::uint64_t offset, std::string_view what) const {
     return fail(Errc::Corrupt,
                 "raft log " + segment.path + ": " + std::string(what) + " at byte " + std::to_string(offset) +
                     "; if the other nodes have a quorum, move this data directory aside and restart with -join");
@@ -420,7 +420,7 @@ Result<> DiskLog::apply(const Parsed& record, const Segment& segment, std::uint6
 
 // ---- writing
 
-tl::unexpected<Error> DiskLog::stop(const Error& why) {
+std::unexpected<Error> DiskLog::stop(const Error& why) {
   stopped_ = Error{Errc::Io, "log stopped: " + why.text()};
   return fail(*stopped_);
 }

@@ -11,7 +11,7 @@ namespace {
 
 constexpr std::uint64_t kQuotaMin = std::uint64_t{64} * 1024;
 
-tl::unexpected<Error> conflict(std::string why) { return fail(Errc::AlreadyExists, std::move(why)); }
+std::unexpected<Error> conflict(std::string why) { return fail(Errc::AlreadyExists, std::move(why)); }
 
 Result<> check_named_nodes(const Catalog& catalog, const Observed& observed, const Entry& entry, const Nodes& nodes) {
   for (const NodeId& node : nodes) {

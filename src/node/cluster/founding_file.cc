@@ -19,7 +19,7 @@ std::string path_of(const std::string& data_dir) { return data_dir + "/founding.
 // 0: there is no such number.
 std::uint64_t hex_of(const JsonValue& value) { return to_number<std::uint64_t>(value.text(), 16).value_or(0); }
 
-tl::unexpected<Error> damaged(const std::string& path, const std::string& why) {
+std::unexpected<Error> damaged(const std::string& path, const std::string& why) {
   return fail(Errc::Corrupt, path + " is corrupt (" + why + "); start the other nodes, then delete this file");
 }
 

@@ -75,7 +75,7 @@ class Fields {
   }
   const Result<>& result() const { return result_; }
 
-  static tl::unexpected<Error> mismatch(const JsonValue& value, const std::string& into) {
+  static std::unexpected<Error> mismatch(const JsonValue& value, const std::string& into) {
     return fail(Errc::BadRequest, value.go_mismatch(into));
   }
 

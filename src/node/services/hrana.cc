@@ -202,7 +202,7 @@ void Hrana::authenticate(const session::Credentials& credentials, bool cross_sit
   if (authority == nullptr) return done(hrana::Identity{});
   const auto identified = [=, &metrics = around_->metrics, &api = around_->api,
                            done = std::move(done)](const Result<auth::Caller>& caller) {
-    if (!caller) return done(tl::unexpected(caller.error()));
+    if (!caller) return done(std::unexpected(caller.error()));
     // Another site's page was let in because it would need a token; the users file may have changed since.
     const bool permitted = may_use_sql(*caller) && !(cross_site && may_use_sql(authority->anybody()));
     metrics.counter("http", permitted ? "auth_ok" : "auth_fail").add();

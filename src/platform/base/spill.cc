@@ -36,13 +36,13 @@ Spills& spills() {
   return all;
 }
 
-tl::unexpected<Error> system_error(std::string_view operation) {
+std::unexpected<Error> system_error(std::string_view operation) {
   const int code = errno;
   return fail(code == ENOSPC || code == EDQUOT || code == EFBIG ? Errc::NoSpace : Errc::Io,
               "cannot " + std::string(operation) + " a temporary file: " + std::generic_category().message(code));
 }
 
-tl::unexpected<Error> evicted() {
+std::unexpected<Error> evicted() {
   return fail(Errc::NoSpace, "a temporary file was deleted because the disk is almost full");
 }
 

@@ -44,7 +44,7 @@ constexpr std::string_view kPrefix = "RQLITED_";
 constexpr std::size_t kFileBytesMax = std::size_t{64} << 10;
 constexpr std::size_t kKeysListedMax = 20;
 
-tl::unexpected<Error> refuse(std::string problem) { return fail(Errc::BadRequest, std::move(problem)); }
+std::unexpected<Error> refuse(std::string problem) { return fail(Errc::BadRequest, std::move(problem)); }
 
 // The items of a comma-separated list, without the white space around them.
 Names items_of(std::string_view list) {

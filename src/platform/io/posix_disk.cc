@@ -29,7 +29,7 @@ constexpr std::uint64_t kWriteOutBytes = 8u << 20;
 
 bool is_out_of_descriptors(int number) { return number == EMFILE || number == ENFILE; }
 
-tl::unexpected<Error> failed(std::string_view call, const std::string& path, int number = errno) {
+std::unexpected<Error> failed(std::string_view call, const std::string& path, int number = errno) {
   std::string text = std::string(call) + " " + path + ": " + std::strerror(number);
   if (number == EROFS) text += " (a systemd service can write only to the directories of ReadWritePaths=)";
   if (is_out_of_descriptors(number))

@@ -63,7 +63,7 @@ Result<std::optional<nanoseconds>> ConfigObject::duration(std::string_view key) 
                                     "\"; use a value such as \"90s\", \"5m\", \"24h\" or \"30d\"");
 }
 
-tl::unexpected<Error> ConfigObject::wrong(std::string_view key, std::string_view wanted) const {
+std::unexpected<Error> ConfigObject::wrong(std::string_view key, std::string_view wanted) const {
   return fail(Errc::BadRequest, where_ + std::string(key) + " must be " + std::string(wanted));
 }
 

@@ -30,7 +30,7 @@ class ConfigObject {
   Result<bool> flag(std::string_view key, bool standard = false);
   // A text ("5m", "30d"), or a number of nanoseconds. nullopt: not there.
   Result<std::optional<std::chrono::nanoseconds>> duration(std::string_view key);
-  tl::unexpected<Error> wrong(std::string_view key, std::string_view wanted) const;
+  std::unexpected<Error> wrong(std::string_view key, std::string_view wanted) const;
   // Appends "unknown key ..." for each that none of the above asked for.
   void name_unknown(std::vector<std::string>& remarks) const;
 

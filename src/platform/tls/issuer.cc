@@ -21,7 +21,7 @@ constexpr int kSerialBits = 127;
 
 using Extensions = std::vector<std::pair<int, std::string>>;  // NID, and the value in the syntax of x509v3_config(5)
 
-tl::unexpected<Error> openssl_failure() {
+std::unexpected<Error> openssl_failure() {
   const char* const reason = ERR_reason_error_string(ERR_get_error());
   return fail(Errc::Internal, std::string("cannot create a certificate: ") + (reason != nullptr ? reason : "unknown"));
 }

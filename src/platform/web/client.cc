@@ -60,7 +60,7 @@ Error named(const std::string& name, Error error) {
 }
 
 // Before a request is sent nobody can have acted on it, whatever goes wrong.
-tl::unexpected<Error> unreached(const std::string& name, Error error) {
+std::unexpected<Error> unreached(const std::string& name, Error error) {
   if (error.code != Errc::Canceled) error.code = Errc::Unreachable;
   return fail(without_effect(named(name, std::move(error))));
 }

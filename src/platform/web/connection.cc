@@ -16,7 +16,7 @@
 namespace rq::web {
 namespace {
 
-tl::unexpected<Error> broken(int error) {
+std::unexpected<Error> broken(int error) {
   return fail(Errc::Closed, error == EPIPE ? "connection reset by peer" : errno_text(error));
 }
 
@@ -62,7 +62,7 @@ Result<std::unique_ptr<Connection>> Connection::open_unix(const std::string& pat
   std::unique_ptr<Connection> out(
       new Connection(::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), waiter));
   if (out->socket_ < 0 || ::connect(out->socket_, reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0)
-    return fail(Errc::Unreachable, broken(errno).value().detail);
+    return fail(Errc::Unreachable, broken(errno).error().detail);
   return out;
 }
 

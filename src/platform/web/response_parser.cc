@@ -10,7 +10,7 @@ namespace beast = boost::beast;
 constexpr std::size_t kLineEnds = 4;   // ": " and CRLF
 constexpr std::size_t kLastChunk = 5;  // "0", CRLF, CRLF
 
-tl::unexpected<Error> refused(const beast::error_code& error) {
+std::unexpected<Error> refused(const beast::error_code& error) {
   if (error == beast::http::error::header_limit) return fail(Errc::Closed, "the response headers are too large");
   return fail(Errc::Closed, "the response is not valid HTTP: " + error.message());
 }

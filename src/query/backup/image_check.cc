@@ -6,7 +6,7 @@
 namespace rq::backup {
 namespace {
 
-tl::unexpected<Error> invalid(const std::string& why) { return fail(Errc::Corrupt, "invalid SQLite data: " + why); }
+std::unexpected<Error> invalid(const std::string& why) { return fail(Errc::Corrupt, "invalid SQLite data: " + why); }
 
 std::uint64_t page_bytes_of(std::string_view header) {
   const std::uint64_t bytes = big_endian(header.substr(16, 2));

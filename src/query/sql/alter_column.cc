@@ -24,10 +24,10 @@ struct Failure {
   std::string message;
 };
 template <class T = void>
-using Step = tl::expected<T, Failure>;
+using Step = std::expected<T, Failure>;
 
-tl::unexpected<Failure> refuse(std::string message, int code = SQLITE_ERROR) {
-  return tl::unexpected(Failure{code, std::move(message)});
+std::unexpected<Failure> refuse(std::string message, int code = SQLITE_ERROR) {
+  return std::unexpected(Failure{code, std::move(message)});
 }
 
 using Rows = std::vector<std::vector<std::string>>;
@@ -234,7 +234,7 @@ class Change {
 
  private:
   // With libSQL's wording.
-  tl::unexpected<Failure> cannot(const std::string& why, int code = SQLITE_ERROR) const {
+  std::unexpected<Failure> cannot(const std::string& why, int code = SQLITE_ERROR) const {
     return refuse("error in adding " + alter_.definition + " to " + alter_.table + ": " + why, code);
   }
 

@@ -57,7 +57,7 @@ std::uint32_t take_scanned(const Statement& statement, const Format& format) {
 
 bool is_error(int code) { return code != SQLITE_OK && code != SQLITE_ROW && code != SQLITE_DONE; }
 
-tl::unexpected<Error> step_failed(const Statement& statement, int code) {
+std::unexpected<Error> step_failed(const Statement& statement, int code) {
   const std::string refusal = (code & 0xff) == SQLITE_NOMEM ? HeapMeter::refusal() : std::string();
   return fail(errc_of(code), refusal.empty() ? sqlite3_errmsg(sqlite3_db_handle(statement.handle())) : refusal);
 }
@@ -185,7 +185,7 @@ Result<bool> ResultWriter::piece(Statement& statement, int& code) {
 // is positioned on the first of them.
 Result<bool> ResultWriter::write_rows(Statement& statement, int& code, const Stopwatch& watch, Unshown unshown) {
   const auto size = [this] { return command::results_size(outcome_); };
-  const auto undo = [this, mark = command::end_of(outcome_)](tl::unexpected<Error> error) {
+  const auto undo = [this, mark = command::end_of(outcome_)](std::unexpected<Error> error) {
     size_at_failure_ = command::results_size(outcome_);
     command::truncate(outcome_, mark);
     return error;

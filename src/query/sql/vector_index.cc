@@ -16,8 +16,8 @@
 namespace rq::sql {
 namespace {
 
-tl::unexpected<Error> bad_index(const std::string& why) { return fail(Errc::Sql, "vector index: " + why); }
-tl::unexpected<Error> bad_search(const std::string& why) { return fail(Errc::Sql, "vector index(search): " + why); }
+std::unexpected<Error> bad_index(const std::string& why) { return fail(Errc::Sql, "vector index: " + why); }
+std::unexpected<Error> bad_search(const std::string& why) { return fail(Errc::Sql, "vector index(search): " + why); }
 
 // Whether the option is valid. Those that tune libSQL's approximate search have no effect.
 bool take_option(std::string_view option, VectorIndex& index) {

@@ -25,7 +25,7 @@ static_assert(FLT_EVAL_METHOD == 0, "float arithmetic must be rounded to float a
 constexpr std::string_view kSpaces = " \t\n\v\f\r";
 constexpr std::size_t kNumberBytesMax = 1024;
 
-tl::unexpected<Error> invalid(const std::string& why) { return fail(Errc::Sql, "vector: " + why); }
+std::unexpected<Error> invalid(const std::string& why) { return fail(Errc::Sql, "vector: " + why); }
 
 // Rounded to double and then to float, as in libSQL.
 std::optional<float> parse_number(std::string_view text) {

@@ -30,7 +30,7 @@ constexpr int kPublishAttempts = 100;
 // NFS reports ESTALE for what another client has removed.
 bool is_missing(int number) { return number == ENOENT || number == ESTALE; }
 
-tl::unexpected<Error> system_failure(const char* action, const std::string& path, int number = errno) {
+std::unexpected<Error> system_failure(const char* action, const std::string& path, int number = errno) {
   Errc code = Errc::Io;
   if (number == ENOSPC || number == EDQUOT || number == EFBIG) code = Errc::NoSpace;
   return fail(code, std::string("cannot ") + action + " " + path + ": " + std::generic_category().message(number));

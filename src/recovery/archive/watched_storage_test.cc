@@ -98,7 +98,9 @@ TEST(WatchedStorage, ACheckThatBlocksAbortsTheWrite) {
   const auto state = std::make_shared<BlockingFiles>();
   const auto storage = open_blocking(state, 20ms);
   TextSource source("a");
-  const Storage::Check blocked = [&storage] { return storage->head("d/blocked", {}).map([](const StoredFile&) {}); };
+  const Storage::Check blocked = [&storage] {
+    return storage->head("d/blocked", {}).transform([](const StoredFile&) {});
+  };
   EXPECT_EQ(error_code(storage->put("d/a", {}, 1, source, blocked)), Errc::Timeout);
   state->released.release();
   while (error_code(storage->list("d")) == Errc::Timeout) continue;

@@ -41,11 +41,11 @@ std::string stem_of(const BaseName& name) {
          "-" + std::to_string(name.mark.time_ms) + "-" + hex_text(name.random);
 }
 
-tl::unexpected<Error> damaged(const std::string& file, const std::string& why) {
+std::unexpected<Error> damaged(const std::string& file, const std::string& why) {
   return fail(Errc::Corrupt, file + " is damaged: " + why);
 }
 
-tl::unexpected<Error> newer(const std::string& file) {
+std::unexpected<Error> newer(const std::string& file) {
   return fail(Errc::Unsupported, file + " was written by a newer version; upgrade rqlited");
 }
 

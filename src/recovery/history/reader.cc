@@ -21,7 +21,7 @@ const BaseName* last_base(const Timeline& timeline, const Fits& fits) {
   return nullptr;
 }
 
-tl::unexpected<Error> missing(const std::string& name) { return fail(Errc::Corrupt, name + " is missing"); }
+std::unexpected<Error> missing(const std::string& name) { return fail(Errc::Corrupt, name + " is missing"); }
 
 }  // namespace
 

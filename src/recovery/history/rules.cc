@@ -60,7 +60,7 @@ std::string cause_of(const Timeline& timeline, const Point& point) {
   return "it is after the last archived entry, which the point `latest` selects";
 }
 
-tl::unexpected<Error> must_choose(const std::string& why, std::span<const Timeline* const> timelines) {
+std::unexpected<Error> must_choose(const std::string& why, std::span<const Timeline* const> timelines) {
   std::string text = why + "; choose a timeline by its ID" + kTimelineOptions + ":";
   for (const Timeline* const timeline : timelines) {
     text += "\n  " + id_text(timeline->id) + "  " + describe(start_of(*timeline)) + " to " +
@@ -128,7 +128,7 @@ Result<const Timeline*> choose_timeline(const Catalog& catalog, const Point& poi
     const std::string why = "cannot read timeline " + id_text(first.id) + ": " + first.why.text();
     std::vector<const Timeline*> readable(catalog.timelines.size());
     std::ranges::transform(catalog.timelines, readable.begin(), [](const Timeline& timeline) { return &timeline; });
-    return fail(first.why.code, readable.empty() ? why : must_choose(why, readable).value().detail);
+    return fail(first.why.code, readable.empty() ? why : must_choose(why, readable).error().detail);
   }
   if (catalog.timelines.empty()) return fail(Errc::NotFound, "the archive is empty");
   // A timeline without a base matters only if it may be the last one: then the states before it are not the latest.
@@ -170,7 +170,7 @@ Result<Timeline> select_timeline(const Catalog& catalog, const Point& point) {
     if (shared >= (selected.dispute ? selected.dispute->after : chosen->tail.end.index)) continue;
     const std::string why = "two copies of the cluster continued differently after index " +
                             std::to_string(shared.value);
-    selected.dispute = {shared, must_choose(why, std::array{chosen, &later}).value()};
+    selected.dispute = {shared, must_choose(why, std::array{chosen, &later}).error()};
   }
   return selected;
 }

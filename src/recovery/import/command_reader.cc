@@ -66,7 +66,7 @@ class FieldScanner {
     }
     return damaged();
   }
-  tl::unexpected<Error> damaged() const { return range_.corrupt("the command of " + what_ + " is damaged", at_); }
+  std::unexpected<Error> damaged() const { return range_.corrupt("the command of " + what_ + " is damaged", at_); }
 
   const FileRange range_;
   const std::string& what_;

@@ -37,7 +37,7 @@ Result<FileRange> FileRange::part(std::uint64_t at, std::uint64_t count) const {
   return range;
 }
 
-tl::unexpected<Error> FileRange::corrupt(std::string_view what, std::uint64_t at) const {
+std::unexpected<Error> FileRange::corrupt(std::string_view what, std::uint64_t at) const {
   return fail(Errc::Corrupt, path() + ": " + std::string(what) + " (at byte " + std::to_string(offset_ + at) + ")");
 }
 

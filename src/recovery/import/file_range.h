@@ -30,7 +30,7 @@ class FileRange {
   Result<std::string> read_some(std::uint64_t at, std::uint64_t count) const;
   Result<FileRange> part(std::uint64_t at, std::uint64_t count) const;  // Errc::Corrupt
   // `PATH: what (at byte N)`; `at` counts from the start of the range.
-  tl::unexpected<Error> corrupt(std::string_view what, std::uint64_t at = 0) const;
+  std::unexpected<Error> corrupt(std::string_view what, std::uint64_t at = 0) const;
   const std::string& path() const;
 
  private:

@@ -86,7 +86,7 @@ class GzipInput final : public Input {
     ready_ = true;
     return ::inflateInit2(&stream_, 16 + MAX_WBITS) == Z_OK;  // 16: gzip only
   }
-  tl::unexpected<Error> damaged(const char* what) const { return fail(Errc::Corrupt, source_ + ": " + what); }
+  std::unexpected<Error> damaged(const char* what) const { return fail(Errc::Corrupt, source_ + ": " + what); }
 
   const std::unique_ptr<Input> below_;
   const std::string source_;

@@ -10,7 +10,7 @@ constexpr unsigned kDepthMax = 16;
 
 }  // namespace
 
-tl::unexpected<Error> MsgpackReader::unexpected_tag(std::uint64_t tag) const {
+std::unexpected<Error> MsgpackReader::unexpected_tag(std::uint64_t tag) const {
   return range_.corrupt("unexpected MessagePack type (" + std::to_string(tag) + ")", at_ == 0 ? 0 : at_ - 1);
 }
 

@@ -30,7 +30,7 @@ class MsgpackReader {
   Result<> pass(std::uint64_t count);
   Result<> skip(unsigned depth);
   Result<> skip_all(std::uint64_t values, unsigned depth);
-  tl::unexpected<Error> unexpected_tag(std::uint64_t tag) const;
+  std::unexpected<Error> unexpected_tag(std::uint64_t tag) const;
 
   FileRange range_;
   std::uint64_t at_ = 0;

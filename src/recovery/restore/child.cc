@@ -18,7 +18,7 @@ namespace {
 constexpr int kPollMs = 20;
 constexpr int kPollsUntilKill = 25;  // of a worker; a node limits the time of its own shutdown
 
-tl::unexpected<Error> system_failure(const char* what) {
+std::unexpected<Error> system_failure(const char* what) {
   return fail(Errc::Io, std::string(what) + ": " + std::generic_category().message(errno));
 }
 

@@ -736,12 +736,12 @@ Result<> RequestRun::step_rows(Piece& piece) {
 }
 
 // An error that is reported in SQLite's place.
-tl::unexpected<Error> RequestRun::sql_error(std::string_view text, int code) {
+std::unexpected<Error> RequestRun::sql_error(std::string_view text, int code) {
   failure_ = {.code = code};
   return fail(Errc::Sql, std::string(text));
 }
 
-tl::unexpected<Error> RequestRun::foreign_key_error() {
+std::unexpected<Error> RequestRun::foreign_key_error() {
   return sql_error(kForeignKeyFailed, SQLITE_CONSTRAINT_FOREIGNKEY);
 }
 

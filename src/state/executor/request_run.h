@@ -163,8 +163,8 @@ class RequestRun {
   Went lost();
   void leave_trail(std::uint32_t piece, command::Mark element_begin, std::size_t next, bool failed, bool last);
   Result<> judge(int code);
-  tl::unexpected<Error> sql_error(std::string_view text, int code = SQLITE_ERROR);
-  tl::unexpected<Error> foreign_key_error();
+  std::unexpected<Error> sql_error(std::string_view text, int code = SQLITE_ERROR);
+  std::unexpected<Error> foreign_key_error();
   bool is_query() const { return request_.kind() == pb::Request::QUERY; }
   bool is_execute() const { return request_.kind() == pb::Request::EXECUTE; }
 

@@ -24,7 +24,7 @@ constexpr std::size_t kPeersMax = 1000;
 constexpr std::string_view kRecovery = "recovery";
 constexpr std::uint64_t kTermStep = 1000;  // more elections than nodes can be apart
 
-tl::unexpected<Error> unreadable(const std::string& why) {
+std::unexpected<Error> unreadable(const std::string& why) {
   return fail(Errc::BadRequest, "failed to read peers file: " + why);
 }
 

@@ -1,5 +1,5 @@
 //! The consensus engine of ../../engine.h on the crate raft, behind the C ABI of ../../engine_abi.h.
-#![allow(clippy::missing_safety_doc)] // the contract stands in engine_abi.h
+#![allow(clippy::missing_safety_doc, unsafe_op_in_unsafe_fn)] // the contract stands in engine_abi.h
 #![allow(clippy::field_reassign_with_default)] // protobuf structs have private fields
 
 mod abi;
@@ -162,7 +162,7 @@ unsafe fn give<T>(result: Result<T, i32>, out: *mut T) -> i32 {
 
 // ---- the calls
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_new(options: *const RqOptions) -> *mut RqEngine {
     keep_panics();
     let o = &*options;
@@ -195,23 +195,23 @@ pub unsafe extern "C" fn rq_engine_new(options: *const RqOptions) -> *mut RqEngi
     }))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_free(engine: *mut RqEngine) {
     let engine = Box::from_raw(engine);
     let _ = catch_unwind(AssertUnwindSafe(|| drop(engine)));
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_glance(engine: *const RqEngine) -> *const RqGlance {
     &(*engine).glance
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_error(engine: *const RqEngine) -> RqBytes {
     view((*engine).error.as_bytes())
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_start(engine: *mut RqEngine, start: *const RqStart) -> i32 {
     let engine = &mut *engine;
     let start = &*start;
@@ -252,7 +252,7 @@ pub unsafe extern "C" fn rq_engine_start(engine: *mut RqEngine, start: *const Rq
     unit(result)
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_signal(engine: *mut RqEngine, what: u8, value: u64) -> i32 {
     if what == 0 {
         (*engine).held.let_go();
@@ -274,19 +274,19 @@ pub unsafe extern "C" fn rq_engine_signal(engine: *mut RqEngine, what: u8, value
     }))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_step(engine: *mut RqEngine, from: *const RqMessage) -> i32 {
     let message = message(&*from, (*engine).lender);
     unit(guarded(engine, |m| message.map_or(Ok(()), |message| m.step(message))))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_propose(engine: *mut RqEngine, payload: RqBytes, index: *mut u64) -> i32 {
     let payload = lent(payload, (*engine).lender);
     give(guarded(engine, |m| m.propose(payload)), index)
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_propose_conf(
     engine: *mut RqEngine,
     change: *const RqConfChange,
@@ -298,7 +298,7 @@ pub unsafe extern "C" fn rq_engine_propose_conf(
     give(guarded(engine, |m| m.propose_conf(&change, payload)), index)
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_apply_conf(
     engine: *mut RqEngine,
     index: u64,
@@ -314,18 +314,18 @@ pub unsafe extern "C" fn rq_engine_apply_conf(
     give(result, out)
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_read_index(engine: *mut RqEngine, context: RqBytes) -> i32 {
     unit(guarded(engine, |m| m.read_index(slice(context.data, context.size))))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_offer_snapshot(engine: *mut RqEngine, peer: u64, from: *const RqSnapshot) -> i32 {
     let offered = snapshot(&*from);
     unit(guarded(engine, |m| m.offer_snapshot(peer, offered)))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_fetched(
     engine: *mut RqEngine,
     first: u64,
@@ -339,18 +339,18 @@ pub unsafe extern "C" fn rq_engine_fetched(
     }))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_compact(engine: *mut RqEngine, first_kept: u64, term_before: u64) -> i32 {
     unit(guarded(engine, |m| m.compact(first_kept, term_before)))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_has_ready(engine: *const RqEngine) -> u8 {
     let engine = &*engine;
     (!engine.poisoned && engine.machine.as_ref().map_or(false, |m| m.has_ready())) as u8
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_take_ready(engine: *mut RqEngine, out: *mut *const RqReady) -> i32 {
     let engine = &mut *engine;
     if engine.poisoned {
@@ -370,7 +370,7 @@ pub unsafe extern "C" fn rq_engine_take_ready(engine: *mut RqEngine, out: *mut *
     give(result, out)
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_engine_status(engine: *mut RqEngine, out: *mut RqStatus) -> i32 {
     let engine = &mut *engine;
     let Some(machine) = &engine.machine else { return INTERNAL };

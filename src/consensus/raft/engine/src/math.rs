@@ -5,7 +5,7 @@
 macro_rules! functions {
     ($($ours:ident = $theirs:ident($($x:ident),+);)+) => {
         $(
-            #[no_mangle]
+            #[unsafe(no_mangle)]
             pub extern "C" fn $ours($($x: f64),+) -> f64 {
                 libm::$theirs($($x),+)
             }

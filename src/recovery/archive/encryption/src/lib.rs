@@ -1,11 +1,11 @@
 //! Encryption of the history archive with the crate `age`, behind ../../age_abi.h.
-#![allow(clippy::missing_safety_doc)] // age_abi.h has the contract
+#![allow(clippy::missing_safety_doc, unsafe_op_in_unsafe_fn)] // age_abi.h has the contract
 
 mod streams;
 
 use age::secrecy::ExposeSecret;
 use age::x25519::Identity;
-use std::panic::{catch_unwind, AssertUnwindSafe};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use streams::{Decryption, Encryption, Failure, Transform};
 
 pub struct Keys(Vec<Identity>);
@@ -27,8 +27,9 @@ fn new_stream(keys: *const Keys, transform: Box<dyn Transform>) -> *mut Stream {
     Box::into_raw(Box::new(Stream { keys, transform, output: Vec::new() }))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_age_generate(identity: *mut u8, capacity: usize) -> usize {
+    #[allow(deprecated)] // earlier releases and Debian's age read only X25519 keys
     let Ok(secret) = catch_unwind(|| Identity::generate().to_string()) else { return 0 };
     let text = secret.expose_secret().as_bytes();
     if text.len() > capacity {
@@ -38,12 +39,12 @@ pub unsafe extern "C" fn rq_age_generate(identity: *mut u8, capacity: usize) -> 
     text.len()
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn rq_age_keys_new() -> *mut Keys {
     Box::into_raw(Box::new(Keys(Vec::new())))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_age_keys_add(keys: *mut Keys, identity: *const u8, size: usize) -> bool {
     let text = bytes(identity, size);
     let Ok(Some(identity)) = catch_unwind(|| std::str::from_utf8(text).ok()?.parse().ok()) else { return false };
@@ -51,22 +52,22 @@ pub unsafe extern "C" fn rq_age_keys_add(keys: *mut Keys, identity: *const u8, s
     true
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_age_keys_free(keys: *mut Keys) {
     drop(Box::from_raw(keys));
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn rq_age_encrypt(keys: *const Keys) -> *mut Stream {
     new_stream(keys, Box::<Encryption>::default())
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn rq_age_decrypt(keys: *const Keys) -> *mut Stream {
     new_stream(keys, Box::<Decryption>::default())
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_age_update(
     stream: *mut Stream,
     input: *const u8,
@@ -86,7 +87,7 @@ pub unsafe extern "C" fn rq_age_update(
     0
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_age_stream_free(stream: *mut Stream) {
     drop(Box::from_raw(stream));
 }

@@ -1,5 +1,5 @@
 //! Files in object stores (S3, Google Cloud Storage, Azure) on the crate object_store, behind ../../objects_abi.h.
-#![allow(clippy::missing_safety_doc)] // the contract stands in objects_abi.h
+#![allow(clippy::missing_safety_doc, unsafe_op_in_unsafe_fn)] // the contract stands in objects_abi.h
 
 mod abi;
 mod fail;
@@ -57,7 +57,7 @@ fn told(result: Result<(), Fail>) -> (i32, String) {
     }
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_objects_open(options: *const Pair, size: usize, out: *mut *mut RqObjects) -> i32 {
     let (handle, result) = match guarded(|| Handle::open(pairs(options, size))) {
         Ok(handle) => (Some(handle), Ok(())),
@@ -68,26 +68,26 @@ pub unsafe extern "C" fn rq_objects_open(options: *const Pair, size: usize, out:
     code
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_objects_close(objects: *mut RqObjects) {
     let objects = Box::from_raw(objects);
     let _ = catch_unwind(AssertUnwindSafe(|| drop(objects)));
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_objects_cancel(objects: *const RqObjects) {
     if let Some(handle) = &(*objects).handle {
         handle.cancel();
     }
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_objects_error(objects: *const RqObjects) -> Text {
     // The text stays where it is until the next call, whose caller is the one who asks here.
     (*objects).error.lock().map_or(Text::of(&[]), |error| Text::of(error.as_bytes()))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_objects_put(
     objects: *const RqObjects,
     name: Text,
@@ -109,7 +109,7 @@ pub unsafe extern "C" fn rq_objects_put(
     (*objects).run(|handle| handle.put(&name.string(), pairs(metadata, metadata_size), size_max, next, check))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_objects_create(objects: *const RqObjects, name: Text, content: Text) -> i32 {
     (*objects).run(|handle| handle.create(&name.string(), Bytes::copy_from_slice(content.bytes())))
 }
@@ -138,7 +138,7 @@ fn accepted(code: i32) -> Result<(), Fail> {
     }
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_objects_get(
     objects: *const RqObjects,
     name: Text,
@@ -155,7 +155,7 @@ pub unsafe extern "C" fn rq_objects_get(
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_objects_list(
     objects: *const RqObjects,
     prefix: Text,
@@ -166,7 +166,7 @@ pub unsafe extern "C" fn rq_objects_list(
     (*objects).run(|handle| handle.list(&prefix.string(), timeout_ms, |object| show(found, context, object)))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_objects_copy(
     objects: *const RqObjects,
     from: Text,
@@ -177,7 +177,7 @@ pub unsafe extern "C" fn rq_objects_copy(
     (*objects).run(|handle| handle.copy(&from.string(), &to.string(), || accepted(before_commit(context))))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn rq_objects_delete(objects: *const RqObjects, name: Text) -> i32 {
     (*objects).run(|handle| handle.delete(&name.string()))
 }

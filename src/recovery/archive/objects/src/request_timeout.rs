@@ -2,8 +2,8 @@
 //! status code alone, so this HTTP client changes that response to the standard code, 408.
 use crate::progress;
 use async_trait::async_trait;
-use object_store::client::{HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService};
 use object_store::ClientOptions;
+use object_store::client::{HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService};
 use reqwest::StatusCode;
 
 #[derive(Debug)]
