@@ -13,12 +13,11 @@ def create_module(source: str, folder: str, frameworks: dict[str, str]) -> str:
     """Copies a program and clients/go out of the checkout. Returns the versions of the frameworks' modules."""
     go = tool("go")
     shutil.copytree(os.path.join(HERE, "../../clients/go"), os.path.join(folder, "driver"), dirs_exist_ok=True)
-    pins = shutil.ignore_patterns("go.mod", "go.sum")  # they are for go vet
-    shutil.copytree(os.path.join(HERE, source), folder, ignore=pins, dirs_exist_ok=True)
+    shutil.copytree(os.path.join(HERE, source), folder, dirs_exist_ok=True)
     write_examples(source, folder)
     if not os.path.exists(os.path.join(folder, "go.sum")):
         replacements = "replace rqlitepp => ./driver\nreplace rqlitepp/rqlitegorm => ./driver/rqlitegorm\n"
-        Path(folder, "go.mod").write_text("module clients.test\n\n" + replacements)
+        Path(folder, "go.mod").write_text("module clients.test\n\ngo 1.27\n\n" + replacements)
         call("go get", [go, "get", "."], folder)
     versions = call("go list", [go, "list", "-m", "-f", "{{.Version}}", *frameworks.values()], folder).split()
     return ", ".join(f"{name} {version}" for name, version in zip(frameworks, versions, strict=True))
@@ -66,12 +65,15 @@ class Gorm:
 
 
 class GormExample:
-    """The example of the API documentation, with the version of GORM that the dialect's go.mod names."""
+    """The example of the API documentation, and the dialect's tests, with the GORM that this directory's go.mod names.
+
+    frameworks_gorm runs them with the oldest one that the dialect supports.
+    """
 
     def install(self, folder: str) -> tuple[list[str], str]:
-        go, module = tool("go"), os.path.join(HERE, "../../clients/go/rqlitegorm")
-        build(["env", "CGO_ENABLED=0", go, "test", "-c", "-o", os.path.join(folder, "example")], module)
-        version = call("go list", [go, "list", "-m", "gorm.io/gorm"], module).strip()
+        go, program = tool("go"), os.path.join(folder, "example")
+        build(["env", "CGO_ENABLED=0", go, "test", "-c", "-o", program, "rqlitepp/rqlitegorm"], HERE)
+        version = call("go list", [go, "list", "-m", "gorm.io/gorm"], HERE).strip()
         url = "rqlite://$RQ_SINGLE?transaction_mode=read_committed"
         command = f'RQLITEPP_TEST_URL="{url}" ./example -test.v | sed "s/^--- PASS:/ok/"'
         return ["bash", "-o", "pipefail", "-c", command], version

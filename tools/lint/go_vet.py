@@ -13,7 +13,6 @@ from pathlib import Path
 from common import CACHE, TOP, Skipped, all_files, locked, project_of, run, unread, write_examples
 
 GO = ("env", "CGO_ENABLED=0", "GOFLAGS=-buildvcs=false", "GOTOOLCHAIN=local", "GOWORK=off")
-LAST_ADVISORY_VERSION = (1, 20)  # up to it, the go line of a module is no minimum
 FILES_OF_PACKAGE = '{{join .GoFiles " "}} {{join .TestGoFiles " "}} {{join .XTestGoFiles " "}}'
 
 
@@ -53,7 +52,7 @@ def check(files: list[str]) -> list[str | Skipped]:
             own = [name for name in files if Path(name).parent == directory]
             if not (root := project_of(own[0], "go.mod")):
                 results += unread(own, [], "no go.mod is in its directory or above it")
-            elif version((TOP / root / "go.mod").read_text()) > max(version(installed), LAST_ADVISORY_VERSION):
+            elif version((TOP / root / "go.mod").read_text()) > version(installed):
                 results.append(Skipped(own, f"{root}/go.mod needs a newer Go than {installed.strip()}"))
             else:
                 results += check_package(copy, directory, own)

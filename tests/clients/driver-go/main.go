@@ -110,16 +110,14 @@ func transactions(db *gorm.DB) {
 		return tx.Session(&gorm.Session{PrepareStmt: true}).Create(&Tag{Name: "prepared"}).Error
 	}))
 	var workers sync.WaitGroup
-	for i := 0; i < 40; i++ {
-		workers.Add(1)
-		go func() {
-			defer workers.Done()
+	for range 40 {
+		workers.Go(func() {
 			must(0, db.Transaction(func(tx *gorm.DB) error {
 				var author Author
 				tx.First(&author, 2)
 				return tx.Model(&author).Update("age", author.Age+1).Error
 			}))
-		}()
+		})
 	}
 	workers.Wait()
 	printAll(db, "SELECT name, (SELECT age FROM authors WHERE id = 2) AS age FROM tags")

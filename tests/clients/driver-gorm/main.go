@@ -43,15 +43,13 @@ func main() {
 		if _, err := fmt.Scanln(&deposit.Tag, &deposit.AccountID); err != nil {
 			return
 		}
-		requests.Add(1)
-		go func() { // without a limit, as in net/http
-			defer requests.Done()
+		requests.Go(func() { // without a limit, as in net/http
 			if err := db.Transaction(deposit.save); err != nil {
 				fmt.Println("failed", deposit.Tag, err)
 			} else {
 				fmt.Println("ok", deposit.Tag, deposit.ID, deposit.Created)
 			}
-		}()
+		})
 	}
 }
 

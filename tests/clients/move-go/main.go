@@ -8,8 +8,8 @@ import (
 	"os"
 	"strings"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/lib/pq"
 
 	_ "rqlitepp"

@@ -1,6 +1,6 @@
 module adapter
 
-go 1.19
+go 1.27
 
 require rqlitepp v0.0.0
 
