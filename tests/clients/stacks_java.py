@@ -33,14 +33,14 @@ class Maven:
         shutil.copytree(Path(HERE, self.source), folder, dirs_exist_ok=True)
         write_examples(self.source, folder)
         build([str(TOP / "clients/java/build"), "driver.jar"], folder)
-        install = [*maven, "-B", "org.apache.maven.plugins:maven-install-plugin:3.1.3:install-file"]
+        install = [*maven, "-B", "org.apache.maven.plugins:maven-install-plugin:3.2.0:install-file"]
         if "rqlitepp-spring-boot-starter" in Path(folder, "pom.xml").read_text():
             for module in ("hibernate", "spring"):
                 build([*environment, str(TOP / "clients/java" / module / "build"), f"{module}.jar", repository], folder)
                 call("mvn", [*install, f"-Dfile={module}.jar"], folder)
         call("mvn", [*install, "-Dfile=driver.jar", "dependency:build-classpath", "-Dmdep.outputFile=path"], folder)
         path = Path(folder, "path").read_text()
-        javac = ["javac", *("-J" + option for option in JVM_OPTIONS), "-encoding", "UTF-8", "-parameters"]
+        javac = ["javac", *("-J" + option for option in JVM_OPTIONS), "--release", "25", "-parameters"]
         build([*javac, "-cp", path, "-d", "classes", *map(str, Path(folder).glob("*.java"))], folder)
         versions = re.findall(rf"/({self.reported_artifacts})(?:-core)?-([\d.]+\d)", path)
         script, *arguments = self.test

@@ -33,7 +33,7 @@ def install_go(folder: str) -> Installed:
     go = tool("go")
     shutil.copytree(f"{HERE}/move-go", folder, dirs_exist_ok=True)
     if not Path(folder, "go.sum").exists():
-        Path(folder, "go.mod").write_text(f'module clients.test\n\nreplace rqlitepp => "{DRIVERS}/go"\n')
+        Path(folder, "go.mod").write_text(f'module clients.test\n\ngo 1.27\n\nreplace rqlitepp => "{DRIVERS}/go"\n')
         call("go mod tidy", [go, "mod", "tidy"], folder)
     build([go, "build", "-buildvcs=false", "-o", "shop", "."], folder)
     return [f"{folder}/shop"], call("go list", [go, "list", "-m", "github.com/lib/pq"], folder).strip()
@@ -46,7 +46,7 @@ def install_jdbc(folder: str) -> Installed:
         call("mvn", [*maven, "dependency:build-classpath", "-Dmdep.outputFile=path"], folder)
     build([f"{DRIVERS}/java/build", "driver.jar"], folder)
     path = Path(folder, "path").read_text() + ":driver.jar:classes"
-    build(["javac", "-encoding", "UTF-8", "-cp", path, "-d", "classes", "Shop.java"], folder)
+    build(["javac", "--release", "25", "-cp", path, "-d", "classes", "Shop.java"], folder)
     versions = " ".join(re.findall(r"/((?:hibernate-core|postgresql)-[\d.]+\d)", path))
     return ["java", "-XX:TieredStopAtLevel=1", "-cp", path, "Shop"], versions
 

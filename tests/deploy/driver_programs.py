@@ -67,9 +67,7 @@ public class App {
 POM = """<project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>test</groupId><artifactId>app</artifactId><version>1</version>
-  <properties>
-    <maven.compiler.source>17</maven.compiler.source><maven.compiler.target>17</maven.compiler.target>
-  </properties>
+  <properties><maven.compiler.release>25</maven.compiler.release></properties>
   <dependencies>{}</dependencies>
 </project>
 """

@@ -4,7 +4,7 @@
 usage: drivers_test.py [PART OF A TEST'S NAME...]
 
 The git URL names a temporary repository with the files of the working tree. The tests of the packages need
-./dev package, and those of Java need Gradle 8.2 or later, as GRADLE or on PATH. Only downloads have a network.
+./dev package, and those of Java need Gradle 9.1 or later, as GRADLE or on PATH. Only downloads have a network.
 """
 
 import atexit

@@ -4,30 +4,33 @@
   <groupId>clients.test</groupId>
   <artifactId>flows</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>rqlitepp</groupId><artifactId>rqlitepp-jdbc</artifactId><version>7.0.0</version>
     </dependency>
     <dependency>
-      <groupId>org.xerial</groupId><artifactId>sqlite-jdbc</artifactId><version>3.54.1.0</version>
+      <groupId>org.xerial</groupId><artifactId>sqlite-jdbc</artifactId><version>3.55.0.0</version>
     </dependency>
     <dependency>
       <groupId>com.zaxxer</groupId><artifactId>HikariCP</artifactId><version>7.1.0</version>
     </dependency>
     <dependency>
-      <groupId>org.hibernate.orm</groupId><artifactId>hibernate-core</artifactId><version>7.4.17.Final</version>
+      <groupId>org.hibernate.orm</groupId><artifactId>hibernate-core</artifactId><version>7.4.18.Final</version>
     </dependency>
     <dependency>
-      <groupId>org.hibernate.orm</groupId><artifactId>hibernate-community-dialects</artifactId><version>7.4.17.Final</version>
+      <groupId>org.hibernate.orm</groupId><artifactId>hibernate-community-dialects</artifactId><version>7.4.18.Final</version>
     </dependency>
     <dependency>
-      <groupId>org.flywaydb</groupId><artifactId>flyway-core</artifactId><version>13.13.0</version>
+      <groupId>org.flywaydb</groupId><artifactId>flyway-core</artifactId><version>13.15.0</version>
     </dependency>
     <dependency>
-      <groupId>org.liquibase</groupId><artifactId>liquibase-core</artifactId><version>4.33.0</version>
+      <groupId>org.liquibase</groupId><artifactId>liquibase-core</artifactId><version>5.0.5</version>
     </dependency>
     <dependency>
-      <groupId>org.jooq</groupId><artifactId>jooq</artifactId><version>3.19.28</version>
+      <groupId>org.jooq</groupId><artifactId>jooq</artifactId><version>3.21.10</version>
     </dependency>
   </dependencies>
 </project>

@@ -11,7 +11,7 @@
   <artifactId>driver-spring-jdbc</artifactId>
   <version>1</version>
   <properties>
-    <liquibase.version>4.33.0</liquibase.version>
+    <java.version>25</java.version>
   </properties>
   <dependencies>
     <dependency><groupId>rqlitepp</groupId><artifactId>rqlitepp-spring-boot-starter</artifactId><version>7.0.0</version></dependency>
@@ -19,7 +19,7 @@
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-batch-jdbc</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-liquibase</artifactId></dependency>
     <dependency><groupId>org.springframework.integration</groupId><artifactId>spring-integration-jdbc</artifactId></dependency>
-    <dependency><groupId>com.github.kagkarlsson</groupId><artifactId>db-scheduler</artifactId><version>16.7.1</version></dependency>
-    <dependency><groupId>net.javacrumbs.shedlock</groupId><artifactId>shedlock-provider-jdbc-template</artifactId><version>7.2.1</version></dependency>
+    <dependency><groupId>com.github.kagkarlsson</groupId><artifactId>db-scheduler</artifactId><version>16.12.0</version></dependency>
+    <dependency><groupId>net.javacrumbs.shedlock</groupId><artifactId>shedlock-provider-jdbc-template</artifactId><version>7.12.0</version></dependency>
   </dependencies>
 </project>

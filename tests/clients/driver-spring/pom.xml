@@ -10,11 +10,14 @@
   <groupId>clients.test</groupId>
   <artifactId>driver-spring</artifactId>
   <version>1</version>
+  <properties>
+    <java.version>25</java.version>
+  </properties>
   <dependencies>
     <dependency><groupId>rqlitepp</groupId><artifactId>rqlitepp-spring-boot-starter</artifactId><version>7.0.0</version></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-data-jpa</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-flyway</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-quartz</artifactId></dependency>
-    <dependency><groupId>org.jooq</groupId><artifactId>jooq</artifactId><version>3.19.28</version></dependency>
+    <dependency><groupId>org.jooq</groupId><artifactId>jooq</artifactId></dependency>
   </dependencies>
 </project>
