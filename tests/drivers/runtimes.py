@@ -12,9 +12,9 @@ from install import install_once  # noqa: E402
 
 FOLDER = HERE.parents[1] / "build/runtimes"
 IS_ARM = platform.machine() == "aarch64"
-BUN = "@oven/bun-linux-" + ("aarch64" if IS_ARM else "x64-baseline")
+BUN = "@oven/bun-linux-" + ("aarch64" if IS_ARM else "x64")
 DENO = f"@deno/linux-{'arm64' if IS_ARM else 'x64'}-glibc"
-PACKAGES = [BUN + "@1.3.14", DENO + "@2.9.6"]
+PACKAGES = [BUN + "@1.5.0", DENO + "@2.9.10"]
 ENVIRONMENT = ["env", "DO_NOT_TRACK=1", "DENO_NO_UPDATE_CHECK=1", f"DENO_DIR={FOLDER}/deno"]
 PERMISSIONS = ["--allow-net", "--allow-read", "--allow-write", "--allow-env", "--no-prompt"]
 COMMANDS = {
