@@ -27,6 +27,8 @@ driver_test(python_bulk bulk_test.py)
 driver_test(python_migrations migration_test.py)
 driver_test(python_results python_results_test.py)
 driver_test(go_and_java compiled_test.py)
+add_test(NAME driver_go_oldest COMMAND /usr/bin/go build -buildvcs=false . WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}/clients/go)
+set_tests_properties(driver_go_oldest PROPERTIES LABELS driver)  # Debian 12's Go, likewise
 driver_test(java java_test.py)
 driver_test(java_postgresql java_postgresql_test.py)
 driver_test(python_partitions partitions_test.py)

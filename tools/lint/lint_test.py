@@ -121,7 +121,6 @@ def use(compiler: SQLiteCompiler, implementation: SQLiteImpl) -> None:
     implementation.alter_colum()
 """
 MISSPELLINGS = "sqlite4 sqlite5 SqliteImpl SqliteCompiler DatabaseWraper _remake_tabel visit_selct alter_colum".split()
-NEED_A_NEW_GO = ("tests/clients/driver-go-workers/", "tests/clients/libsql-go/")
 
 
 def run_lint(top, *arguments):
@@ -225,9 +224,7 @@ class RepositoryTest(unittest.TestCase):
         for linter, reports in expected.items():
             with self.subTest(linter=linter):
                 code, output = run_lint(top, "--only", linter)
-                skipped = " ".join(re.findall(r"^skip go-vet: (.*?):", output, re.M)).split()
                 missed = [name for name, report in reports.items() if not re.search(report, output)]
-                missed = [name for name in missed if not (name in skipped and name.startswith(NEED_A_NEW_GO))]
                 self.assertEqual((code, missed), (1, []), output[:1000])
                 if linter == "mypy":
                     self.assertEqual(len(re.findall(rf"{misspelled}:\d+: error", output)), len(MISSPELLINGS))
