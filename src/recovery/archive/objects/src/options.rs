@@ -234,6 +234,7 @@ fn gcs(options: &Options, connector: Connector) -> Result<Arc<dyn Store>, Fail> 
     }
     let store = builder
         .with_bucket_name(options.needed("bucket")?)
+        .with_disable_bulk_delete(true) // that needs the JSON API, while all other requests use the XML API
         .with_client_options(client(options.get("endpoint")))
         .with_http_connector(connector)
         .with_retry(retry())
