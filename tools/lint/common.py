@@ -6,7 +6,6 @@ import os
 import runpy
 import subprocess
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -14,14 +13,6 @@ TOP = HERE.parent.parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "rqlitepp"  # shared by all clones
 SKIPPED_DIRECTORIES = {".git", ".cache", "__pycache__", "node_modules"}
 SKIPPED_AT_TOP = {"build", "target"}
-
-
-@dataclass
-class Skipped:
-    """Files that a linter cannot read on this system. They are reported, and count neither as passed nor as failed."""
-
-    files: list[str]
-    reason: str
 
 
 def all_files() -> Iterator[str]:

@@ -10,15 +10,10 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from common import CACHE, TOP, Skipped, all_files, locked, project_of, run, unread, write_examples
+from common import CACHE, TOP, all_files, locked, project_of, run, unread, write_examples
 
 GO = ("env", "CGO_ENABLED=0", "GOFLAGS=-buildvcs=false", "GOTOOLCHAIN=local", "GOWORK=off")
 FILES_OF_PACKAGE = '{{join .GoFiles " "}} {{join .TestGoFiles " "}} {{join .XTestGoFiles " "}}'
-
-
-def version(text: str) -> tuple[int, ...]:
-    found = re.search(r"^go ?(\d+(?:\.\d+)+)", text, re.M)
-    return tuple(map(int, found[1].split("."))) if found else ()
 
 
 def sources(package: Path, system: str) -> frozenset[str]:
@@ -40,9 +35,8 @@ def check_package(copy: Path, directory: Path, files: list[str]) -> list[str]:
     return problems + unread(files, read, "it is part of its package neither on Linux nor on Windows, without cgo")
 
 
-def check(files: list[str]) -> list[str | Skipped]:
-    installed = subprocess.check_output([*GO, "go", "env", "GOVERSION"], cwd="/", text=True)
-    results: list[str | Skipped] = []
+def check(files: list[str]) -> list[str]:
+    results: list[str] = []
     with locked(CACHE / "go-vet") as work:
         copy = work / "source"
         shutil.rmtree(copy, ignore_errors=True)
@@ -50,10 +44,8 @@ def check(files: list[str]) -> list[str | Skipped]:
             shutil.copytree(TOP / module, copy / module, dirs_exist_ok=True)
         for directory in sorted({Path(name).parent for name in files}):
             own = [name for name in files if Path(name).parent == directory]
-            if not (root := project_of(own[0], "go.mod")):
+            if not project_of(own[0], "go.mod"):
                 results += unread(own, [], "no go.mod is in its directory or above it")
-            elif version((TOP / root / "go.mod").read_text()) > version(installed):
-                results.append(Skipped(own, f"{root}/go.mod needs a newer Go than {installed.strip()}"))
             else:
                 results += check_package(copy, directory, own)
     return results

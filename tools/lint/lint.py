@@ -15,19 +15,18 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
 
 import clang_tidy
 import go_vet
 import javac
-from common import CACHE, HERE, TOP, Skipped, all_files, locked, output_of, project_of, run, unread
+from common import CACHE, HERE, TOP, all_files, locked, output_of, project_of, run, unread
 from languages import language_of
 
 CONSOLE_SETTINGS = Path("tools/console")
 
-Results = Sequence[str | Skipped]  # each string is a problem
-Check = Callable[[list[str]], Results]
+Check = Callable[[list[str]], list[str]]  # from files to problems
 
 
 def python_tools() -> Path:
@@ -164,16 +163,10 @@ def linters(build: Path, fix: bool) -> dict[str, tuple[str, Check]]:
     }
 
 
-def report(linter: str, files: list[str], results: Results) -> str:
-    """Prints the results, and returns the verdict. It is empty if the linter read no file."""
-    problems = [one for one in results if isinstance(one, str)]
-    skips = [one for one in results if isinstance(one, Skipped)]
-    count = len(files) - sum(len(one.files) for one in skips)
-    verdict = "FAIL" if problems else "ok" if count else ""
-    if verdict:
-        print(f"{verdict:4} {linter} ({count} file{'s' * (count != 1)})", *problems, sep="\n")
-    for one in skips:
-        print(f"skip {linter}: {' '.join(one.files)}: {one.reason}")
+def report(linter: str, files: list[str], problems: list[str]) -> str:
+    """Prints the problems, and returns the verdict."""
+    verdict = "FAIL" if problems else "ok"
+    print(f"{verdict:4} {linter} ({len(files)} file{'s' * (len(files) != 1)})", *problems, sep="\n")
     return verdict
 
 

@@ -186,12 +186,11 @@ class LintTest(unittest.TestCase):
         self.assertEqual(code, 1)
         self.assertIn("src/moved.cc is gone", output)
 
-    def test_a_module_for_a_newer_go_is_reported_and_not_counted(self):
+    def test_a_module_for_a_newer_go_fails(self):
         self.write({"clients/b/go.mod": "module b\n\ngo 1.999.0\n", "clients/b/b.go": "package b\n"})
         code, output = self.lint("--only", "go-vet")
-        self.assertEqual(code, 0, output)
-        self.assertIn("ok   go-vet (1 file)\nskip go-vet: clients/b/b.go: clients/b/go.mod needs a newer Go", output)
-        self.assertNotIn("ok   go-vet", self.lint("--only", "go-vet", self.top / "clients/b/b.go")[1])
+        self.assertEqual(code, 1, output)
+        self.assertIn("clients/b/b.go: not read", output)
 
     def test_a_linter_claims_no_file_that_it_does_not_check(self):
         self.write({"tests/a.js": ""})
