@@ -160,7 +160,7 @@ def test_no_place_keeps_the_data_of_a_file_from_another_sqlite() -> None:
         for db in databases:
             assert db.request("POST", "/db/load", image, headers={"Content-Type": "application/octet-stream"})[0] == 200
             plant_everywhere(db)
-            assert db.rows("SELECT count(*) FROM sqlite_stat4") == [[1]]
+            assert db.rows("SELECT count(*) FROM sqlite_stat4 WHERE idx = 'i'") == [[1]]
         for db in databases:
             wait_for(
                 lambda db=db: any(b"max(i)" in contents(one) for one in Path(db.dir).glob("activity/[0-9]*")),

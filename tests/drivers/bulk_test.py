@@ -69,9 +69,9 @@ def test_autocommit_batches_share_requests_and_keep_the_rows_that_sqlite_keeps()
         db.execute("CREATE TABLE other(v)")
         holder = connect(cluster)
         holder.execute("DELETE FROM other")  # the batches need no write lock
-        for connection in (db, file):
+        for connection, clause in ((db, " RETURNING v"), (file, "")):  # recent versions of sqlite3 fail with it
             connection.executemany(INSERT, ([-value(connection, COUNT)] for _ in range(9)))
-            connection.executemany(INSERT + " RETURNING v", [[f"{number:1000}"] for number in range(30)])
+            connection.executemany(INSERT + clause, [[f"{number:1000}"] for number in range(30)])
         for action in ("ABORT", "FAIL", "ROLLBACK"):
             rows = [[f"{action} {number}", 7 if number == 5 else None] for number in range(9)]
             for connection, module in ((db, rqlitepp), (file, sqlite3)):

@@ -110,6 +110,11 @@ def test_parameters_are_counted_as_in_sqlite3():
     texts += ["1; SELECT 2", "1; -- done", "1 AS a$b", "';' || ?;"]
     supplied = [(), (1,), [1, 2], (1, 2, 3, 4), {}, {"a": 1, "b": 2, "é": 3}, {"2": 1}]
     calls = [("execute", "SELECT " + text, parameters) for text in texts for parameters in supplied]
+    if sys.version_info >= (3, 14):  # sqlite3 then refuses a sequence for named parameters; our releases accept it
+        named = ("SELECT :a, :a", "SELECT :a, @b, $a", "SELECT :é")
+        calls = [call for call in calls if call[1] not in named or isinstance(call[2], dict)]
+    with contextlib.closing(rqlitepp.connect(new_database())) as db:
+        assert db.execute("SELECT :a, :b, :a", (1, 2)).fetchall() == [(1, 2, 1)]
     compare([*calls, ("execute", ""), ("execute", " -- nothing"), ("execute", "SELECT 1", 7)])
 
 
