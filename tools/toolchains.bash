@@ -55,7 +55,7 @@ install_rust() {
     mkdir -p "$toolchains"
     curl -sSf -o "$toolchains/rustup-init" "https://static.rust-lang.org/rustup/dist/$(uname -m)-unknown-linux-gnu/rustup-init"
     chmod +x "$toolchains/rustup-init"
-    RUSTUP_HOME=$toolchains/rustup CARGO_HOME=$toolchains "$toolchains/rustup-init" -qy --no-modify-path --default-toolchain none >&2
+    RUSTUP_HOME=$toolchains/rustup CARGO_HOME=$toolchains "$toolchains/rustup-init" -qy --no-modify-path --default-toolchain none > /dev/null
     rm "$toolchains/rustup-init"
     use_toolchains
   fi

@@ -59,6 +59,8 @@ def django_database():
     url = new_database()
     connections["default"].close()
     connections["default"].settings_dict.update(ast.literal_eval(shop().setting("Django")), NAME=name_of(url))
+    if earlier := connections["file"].connection:
+        earlier.close()  # Django never closes a database in memory, and sqlite3 would warn
     for connection in connections.all():
         connection.connect()
     return url

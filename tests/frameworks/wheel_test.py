@@ -64,6 +64,7 @@ def uncalled_methods(module, used, visited):
             bases = [base for base in kind.__mro__ if base.__module__.split(".")[0] in FRAMEWORKS]
             for name, value in vars(kind).items() if bases else ():
                 is_method = inspect.isfunction(value) or isinstance(value, classmethod | staticmethod | property)
+                is_method = is_method and name != "__annotate_func__"  # Python generates it
                 is_visitor = (found := VISITOR.fullmatch(name)) and found[1] in visited
                 if is_method and name not in used and not is_visitor and not any(name in vars(one) for one in bases):
                     yield f"{kind.__name__}.{name}"
