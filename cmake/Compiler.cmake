@@ -34,6 +34,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)
   endif()
 else()
   set(RQ_COMPILER gcc-${CMAKE_CXX_COMPILER_VERSION})
+  # Its guesses are wrong for the unused alternative of an optional or a variant, and for a temporary in one arm of ?:.
+  list(APPEND RQ_WARNINGS -Wno-maybe-uninitialized -Wdangling-pointer=1)
   set(RQ_COLD_OPTIONS -O1)
   include(CheckCXXCompilerFlag)
   check_cxx_compiler_flag(-munroll-only-small-loops RQ_UNROLLS_SMALL_LOOPS)
