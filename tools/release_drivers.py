@@ -20,6 +20,7 @@ from release_builds import TOP, Release, extract
 from release_runs import Outcome, judge_failures, outcome_of, run_script
 
 EXCLUDED = TOP / "tests/drivers/excluded_release_tests.toml"
+RELEASES_PYTHON = "/usr/bin/python3"  # their tests compare with the sqlite3 module of Debian's Python
 FIRST_WITH_DRIVERS, FIRST_WITH_TYPESCRIPT = 4, 5
 FOR_EACH_DRIVER = ("scenarios_test.py", "exactly_once_test.py")  # RQ_DRIVER selects it
 WITH_RELEASED_DRIVERS = ("python_test.py", "compiled_test.py", "typescript_test.py", "scenarios_test.py")
@@ -154,7 +155,13 @@ def changed_tests(released: Path, current: Path, run: Run) -> list[str] | None:
 
 
 def run_in(tree: Path, run: Run, *tests: str, **environment: str) -> tuple[int, str]:
-    return run_script(tree / "tests/drivers" / run.script, *tests, RQ_DRIVER=run.driver or "python", **environment)
+    return run_script(
+        tree / "tests/drivers" / run.script,
+        *tests,
+        python=RELEASES_PYTHON,
+        RQ_DRIVER=run.driver or "python",
+        **environment,
+    )
 
 
 def check_released_driver(release: Release, run: Run) -> list[Outcome]:

@@ -21,10 +21,10 @@ class Outcome:
     problem: str
 
 
-def run_script(*arguments: str | Path, **environment: str) -> tuple[int, str]:
+def run_script(*arguments: str | Path, python: str = sys.executable, **environment: str) -> tuple[int, str]:
     programs = {name.upper(): str(BUILD / "bin" / name) for name in ("rqlited", "rqlited_next", "rqlite")}
     done = subprocess.run(
-        ["timeout", "--verbose", str(TIMEOUT_SECONDS), TOP / "tools/isolated", sys.executable, *arguments],
+        ["timeout", "--verbose", str(TIMEOUT_SECONDS), TOP / "tools/isolated", python, *arguments],
         env={**os.environ, **programs, "RQ_TEST_EXTENSIONS": str(BUILD), "PYTHONDONTWRITEBYTECODE": "1", **environment},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
