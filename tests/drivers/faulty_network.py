@@ -13,6 +13,7 @@ import struct
 import threading
 
 PEER_HOPS = {2: "leader", 36: "leader", 42: "relay"}  # by RPC type (docs/formats/peer-wire.md)
+ABANDON = 38
 # A sender notices a loss by the end of its connection. A delayed request arrives before the exchange after next.
 FAULTS = ("lose_request", "lose_response", "duplicate", "delay_request")
 # Of HTTP proxies: a status of their own instead of the response, or the response to the previous request.
@@ -33,6 +34,7 @@ class Network(contextlib.ExitStack):
         self.plan, self.event, self.plan_ended = plan, event, threading.Event()
         self.requests, self.delayed, self.previous_response = [], {}, None
         self.outwaited = False  # the client has not given up on a stalled message
+        self.abandoned = False  # a node has told another that a client has left
 
     def exchange(self, hop, send):
         with self.lock:
@@ -129,6 +131,8 @@ class PeerProxy(socketserver.BaseRequestHandler):
                     threading.Thread(target=self.intercept, args=(frame,), daemon=True).start()
                 else:
                     there.sendall(frame)
+                    if frame[8] == 20 and frame[17] == ABANDON:
+                        self.server.network.abandoned = True
             there.shutdown(socket.SHUT_RDWR)
 
     def connect(self):

@@ -417,13 +417,15 @@ void Dispatcher::resolve(const Call& call, const Watch& watch, std::function<voi
   });
 }
 
-// Its client has gone, and will never continue it.
+// Its client has gone. A driver may send the request again through another node, and must then learn that it can replay
+// the transaction. The ROLLBACK is for other clients, and for a leader that does not know disconnected_at.
 void Dispatcher::roll_back_at_leader(const SqlCall& call) {
   const std::optional<cluster::View::Leader> leader = context_.view.leader();
   if (!leader || leader->self) return;
   pb::TransactionRequest message;
   message.mutable_request()->set_kind(call.request.kind());
   message.mutable_request()->add_statements()->set_sql("ROLLBACK");
+  if (call.options.step != 0) message.mutable_request()->mutable_session()->set_disconnected_at(call.options.step + 1);
   cluster::fill(*message.mutable_credentials(), call.routing.credentials);
   message.set_ticket(call.ticket->text());
   context_.transport.call(leader->member.raft_addr, CallType::Transaction, message.SerializeAsString(),
