@@ -2,6 +2,8 @@
 #
 # A package may be given as 'a | b'. Nothing is installed unless everything is available.
 
+native_architecture=$(dpkg --print-architecture 2> /dev/null) || true
+
 as_root() {
   if [ "$(id -u)" = 0 ]; then "$@"; else
     command -v sudo > /dev/null || die "packages are missing, and installing them requires root or sudo: $*"
@@ -17,10 +19,13 @@ os_release() { (. "${RQ_OS_RELEASE:-/etc/os-release}" && echo "${!1:-}") 2> /dev
 
 at_least() { [ "$(printf '%s\n%s\n' "$1" "$2" | sort -V | head -n 1)" = "$1" ]; }
 
+# A package of another architecture counts only if the name says so, as in libssl-dev:arm64.
 is_installed() {
-  local package
+  local package architecture
   for package in ${1//|/}; do
-    [[ $(dpkg-query -W -f '${Status}' "$package" 2> /dev/null) == *'ok installed'* ]] && return
+    [[ $package == *:* ]] && architecture=${package#*:} || architecture=$native_architecture
+    dpkg-query -W -f '${Status} ${Architecture}\n' "$package" 2> /dev/null |
+      grep -xE ".* ok installed ($architecture|all)" > /dev/null && return
   done
   return 1
 }

@@ -9,6 +9,7 @@ from pathlib import Path
 
 TOP = Path(__file__).resolve().parent.parent
 # A line of `offered` is a package and its version; those of `security` are offered once its source exists.
+# A line of `installed` is a package and its architecture.
 STUBS = r"""
 set -euo pipefail
 say() { :; }
@@ -16,18 +17,17 @@ die() { echo "$*"; exit 1; }
 . tools/system.bash
 offers() { cat "$D/offered"; ! compgen -G "$D/sources/*" > /dev/null || cat "$D/security"; }
 as_root() { "$@"; }
-dpkg-query() { return 1; }
+dpkg-query() { sed -n "s/^${4%:*} /install ok installed /p" "$D/installed"; }
+native_architecture=amd64
 apt-get() { echo http://mirror.invalid/debian/; }
 apt_get() { [ "$1" = update ] || echo "installed ${*:4}" >&3; }
-apt-cache() {
-  if [ "$1" = pkgnames ]; then offers | cut -d ' ' -f 1; else offers | sed -n "s/^$2 /  Candidate: /p"; fi
-}
+apt-cache() { offers | sed -n "s/^$2 /  Candidate: /p"; }
 exec 3>&1
 install_packages "$@"
 """
 
 
-def install(system, offered, security=""):
+def install(system, offered, security="", installed="", wanted=("boost81 | boost83", "clang-22")):
     """Returns the output and the sources that were added."""
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
@@ -35,8 +35,9 @@ def install(system, offered, security=""):
         (directory / "os-release").write_text("ID={}\nVERSION_CODENAME={}\n".format(*system.split()))
         (directory / "offered").write_text(offered + "\n")
         (directory / "security").write_text(security + "\n")
+        (directory / "installed").write_text(installed + "\n")
         variables = [f"D={name}", f"RQ_OS_RELEASE={name}/os-release", f"RQ_APT_SOURCES={name}/sources"]
-        command = ["env", *variables, "bash", "-c", STUBS, "bash", "boost81 | boost83", "clang-22"]
+        command = ["env", *variables, "bash", "-c", STUBS, "bash", *wanted]
         done = subprocess.run(command, cwd=TOP, stdout=subprocess.PIPE, text=True, check=False)
         return done.stdout.strip(), [file.read_text().strip() for file in (directory / "sources").iterdir()]
 
@@ -50,6 +51,12 @@ class Packages(unittest.TestCase):
 
     def test_no_source_is_added_if_everything_is_offered(self):
         self.assertEqual(install("debian trixie", "boost83 1.83\nclang-22 22.1.8"), ("installed boost83 clang-22", []))
+
+    def test_a_package_of_another_architecture_is_not_the_wanted_one(self):
+        wanted = ("native", "foreign", "headers", "native:arm64", "foreign:arm64")
+        offered = "\n".join(f"{name} 1" for name in wanted)
+        output, _ = install("debian trixie", offered, "", "native amd64\nforeign arm64\nheaders all", wanted)
+        self.assertEqual(output, "installed foreign native:arm64")
 
     def test_nothing_changes_if_anything_is_not_offered(self):
         for system, offered, security, needed in (
