@@ -47,10 +47,10 @@ def inputs(top: Path, files: list[str], patterns: list[str]) -> set[str]:
 
 
 def compilers(top: Path) -> str:
-    """As `configure` in build.bash chooses them."""
+    """As `configure` in build.bash chooses them. Debian's GCC builds the releases, and matches the cross compiler."""
     previous = top / "build/release/compiler"
     release = os.environ.get("CXX") or (previous.read_text() if previous.exists() else "clang++-22")
-    commands = [[*program.split(), "--version"] for program in ("g++", "rustc", release)]
+    commands = [[*program.split(), "--version"] for program in ("g++", "/usr/bin/g++", "rustc", release)]
     return "".join(subprocess.check_output(command, text=True) for command in commands)
 
 
