@@ -35,13 +35,15 @@ def call(what, command, cwd):
 class Python:
     """PyPI packages in a virtual environment."""
 
+    interpreter = sys.executable
+
     def __init__(self, program, *packages):
         self.program, self.packages = program, packages
 
     def install(self, folder):
         python = os.path.join(folder, "venv/bin/python")
         if not os.path.exists(os.path.join(folder, "installed")):
-            call("python3 -m venv", [sys.executable, "-m", "venv", os.path.join(folder, "venv")], folder)
+            call("python3 -m venv", [self.interpreter, "-m", "venv", os.path.join(folder, "venv")], folder)
             call("pip install", [python, "-m", "pip", "install", "-q", *self.packages], folder)
             open(os.path.join(folder, "installed"), "w").close()
         versions = {

@@ -3,7 +3,6 @@
 import os
 import shutil
 import tempfile
-from pathlib import Path
 
 from installation import HERE, Availability, Python, build, call
 
@@ -30,11 +29,9 @@ class PythonDriver(Python):
 class OnOldestPython(PythonDriver):
     """Debian 12's Python is the oldest that the driver supports, and gets the oldest supported Django."""
 
+    interpreter = "/usr/bin/python3"
+
     def install(self, folder: str) -> tuple[list[str], str]:
-        if not Path(folder, "installed").exists():
-            call("python3 -m venv", ["/usr/bin/python3", "-m", "venv", "--clear", "venv"], folder)
-            call("pip install", [f"{folder}/venv/bin/python", "-m", "pip", "install", "-q", *self.packages], folder)
-            Path(folder, "installed").touch()
         command, version = super().install(folder)
         return command, f"{version} on {call('python -V', [command[0], '-V'], folder).strip()}"
 
