@@ -53,11 +53,15 @@ export const db = drizzle(createClient({ url: "<URL>" }));
 )",
     R"(// db.ts. Install the driver: npm install ./rqlitepp.tgz kysely @libsql/kysely-libsql
 import { LibsqlDialect } from "@libsql/kysely-libsql";
-import { Kysely } from "kysely";
+import { Kysely, SqliteAdapter } from "kysely";
 import { createClient } from "rqlitepp";
 
-const client = createClient({ url: "<URL>" });
-export const db = new Kysely({ dialect: new LibsqlDialect({ client }) });
+class Adapter extends SqliteAdapter {
+  get supportsMultipleConnections() { return true; } // otherwise a transaction blocks all other queries
+}
+const dialect = new LibsqlDialect({ client: createClient({ url: "<URL>" }) });
+dialect.createAdapter = () => new Adapter();
+export const db = new Kysely({ dialect });
 )",
     R"(// knexfile.mjs. Install the driver: npm install ./rqlitepp.tgz knex
 import SQLite from "knex/lib/dialects/sqlite3/index.js";
