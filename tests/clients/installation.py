@@ -43,7 +43,7 @@ class Python:
     def install(self, folder):
         python = os.path.join(folder, "venv/bin/python")
         if not os.path.exists(os.path.join(folder, "installed")):
-            call("python3 -m venv", [self.interpreter, "-m", "venv", os.path.join(folder, "venv")], folder)
+            call("python3 -m venv", [self.interpreter, "-m", "venv", "--clear", os.path.join(folder, "venv")], folder)
             call("pip install", [python, "-m", "pip", "install", "-q", *self.packages], folder)
             open(os.path.join(folder, "installed"), "w").close()
         versions = {
@@ -52,6 +52,12 @@ class Python:
         }
         name = self.packages[0].lower()
         return [python, os.path.join(HERE, self.program)], versions.get(name, "?")
+
+
+class DebianPython(Python):
+    """For packages that have no build for the current Python, or do not run on it."""
+
+    interpreter = "/usr/bin/python3"
 
 
 class Availability:

@@ -25,7 +25,7 @@ import stacks_postgresql  # noqa: E402
 import stacks_python  # noqa: E402
 import stacks_typescript  # noqa: E402
 from harness import BINARY, Cluster, Node  # noqa: E402
-from installation import Missing, Python, build, call, tool  # noqa: E402
+from installation import DebianPython, Missing, Python, build, call, tool  # noqa: E402
 from manual import write_examples  # noqa: E402
 from recorder import Recorder  # noqa: E402
 
@@ -147,11 +147,11 @@ CLIENTS = {
     "knex": Npm("libsql-knex", "knex", "@libsql/knex-libsql", "--ignore-scripts"),
     "drizzle-kit": Npm("libsql-drizzle-kit", "drizzle-kit", "drizzle-orm", "@libsql/client"),
     "prisma": Prisma("libsql-prisma", "@prisma/client", "prisma@7", "@prisma/adapter-libsql"),
-    "libsql-client": Python("libsql_client_test.py", "libsql-client"),
-    "libsql": Python("libsql_test.py", "libsql"),
-    "sqlalchemy-libsql": Python("sqlalchemy_libsql_test.py", "sqlalchemy-libsql"),
-    "alembic": Python("alembic_test.py", "alembic", "sqlalchemy-libsql"),
-    "django": Python("django_test.py", "django", "django-libsql", "django<5.1"),  # it needs index_together
+    "libsql-client": DebianPython("libsql_client_test.py", "libsql-client"),
+    "libsql": DebianPython("libsql_test.py", "libsql"),
+    "sqlalchemy-libsql": DebianPython("sqlalchemy_libsql_test.py", "sqlalchemy-libsql"),
+    "alembic": DebianPython("alembic_test.py", "alembic", "sqlalchemy-libsql"),
+    "django": DebianPython("django_test.py", "django", "django-libsql", "django<5.1"),  # it needs index_together
     "libsql-rs": Cargo("libsql-rs", "libsql"),
     "libsql-client-go": Go("libsql-go", "github.com/tursodatabase/libsql-client-go", "/libsql"),
 }

@@ -4,7 +4,7 @@ import os
 import shutil
 import tempfile
 
-from installation import HERE, Availability, Python, build, call
+from installation import HERE, Availability, DebianPython, Python, build, call
 
 
 class PythonDriver(Python):
@@ -29,7 +29,7 @@ class PythonDriver(Python):
 class OnOldestPython(PythonDriver):
     """Debian 12's Python is the oldest that the driver supports, and gets the oldest supported Django."""
 
-    interpreter = "/usr/bin/python3"
+    interpreter = DebianPython.interpreter
 
     def install(self, folder: str) -> tuple[list[str], str]:
         command, version = super().install(folder)
