@@ -173,7 +173,8 @@ class ReleaseCheckTest(Base):
 
     def test_a_step_depends_on_the_product_and_on_what_its_tests_use(self):
         used = {"t/a": "", "src/x/y": "", "docs/read": "", "direct.py": "import indirect", "indirect.py": ""}
-        used |= {"step.py": 'from direct import f\nf("docs/read", "child.py")', "child.py": ""}
+        used |= {"step.py": 'from direct import f\nf("docs/read", "child.py")', "child.py": 'f("operate/setup.md")'}
+        used |= {"docs/operate/setup.md": ""}
         files = used | {"other.py": "import direct", "src/x/y_test.x": "", "docs/unread": ""}
         for name, text in files.items():
             (self.directory / name).parent.mkdir(parents=True, exist_ok=True)

@@ -15,7 +15,7 @@ COMMON = ["src/*", "dev", "CMake*", "Cargo.*", "cmake/*", "tools/*.bash", "tools
 COMMON += ["tools/packages.txt", "tools/unity.py", "tools/isolated", "tools/suite.py", "tests/requirements.txt"]
 UNIT_TESTS = ["src/*_test.*", "src/*/test_*"]
 MODULE = re.compile(r"^\s*(?:from|import) (\w+)|(\w+)\.py[\"']", re.M)  # imported, or named in a string to be run
-PAGE = re.compile(r"[\"'/]((?:docs|examples)/[\w./-]+)[\"']")
+PAGE = re.compile(r"[\"'/]((?:docs|examples)/[\w./-]+)[\"']|[\"']([\w/-]+\.md)[\"']")  # the second is relative to docs
 
 
 def matches(name: str, patterns: list[str]) -> bool:
@@ -40,7 +40,8 @@ def inputs(top: Path, files: list[str], patterns: list[str]) -> set[str]:
         if (script := pending.pop()).endswith(".py"):
             text = (top / script).read_text()
             stems = {imported or named for imported, named in MODULE.findall(text)}
-            used = {name for name in modules if Path(name).stem in stems} | set(PAGE.findall(text)).intersection(files)
+            pages = {path or f"docs/{relative}" for path, relative in PAGE.findall(text)}
+            used = {name for name in modules if Path(name).stem in stems} | pages.intersection(files)
             pending += used - found
             found |= used
     return found | {name for name in code if matches(name, COMMON) and not matches(name, UNIT_TESTS)}
