@@ -174,7 +174,8 @@ def run_cell(route, fault):
 
 
 CELLS = list(itertools.product(ROUTES, FAULTS))
-for cell in CELLS if LONG else [("nginx in HTTP mode", "a frozen machine"), CELLS[COMMIT_SEED % len(CELLS)]]:
+ALWAYS = [("nginx in HTTP mode", "a frozen machine"), ("a list of hosts", "a replaced CA")]
+for cell in CELLS if LONG else [*ALWAYS, CELLS[COMMIT_SEED % len(CELLS)]]:
     globals()["test_" + "_with_".join(cell).lower().replace(" ", "_")] = functools.partial(run_cell, *cell)
 
 

@@ -62,7 +62,7 @@ final class Links {
         synchronized (files) {
             List<String> present = files.contents();
             try {
-                context = present.equals(contents) ? context : files.load();
+                context = present.equals(contents) ? context : files.reload(present);
             } catch (SQLException e) {
                 Warnings.log(e.getMessage() + "; the earlier contents stay in use");
             }

@@ -62,6 +62,16 @@ record TlsFiles(String ca, String cert, String key) {
         }
     }
 
+    /** For new contents. Java 25 would ignore an incomplete certificate, and keep those before it. */
+    SSLContext reload(List<String> contents) throws SQLException {
+        for (int i = 0; i < 2; i++) {
+            if (contents.get(i).split("-----BEGIN", -1).length != contents.get(i).split("-----END", -1).length) {
+                throw Settings.invalid("cannot load " + (i == 0 ? ca : cert) + ": a certificate is incomplete");
+            }
+        }
+        return load();
+    }
+
     private TrustManager[] authorities() throws IOException, GeneralSecurityException {
         KeyStore store = emptyStore();
         for (Certificate certificate : certificates(ca)) {
