@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <cstdio>
+#include <format>
 #include <vector>
 
 namespace rq::extensions {
@@ -11,7 +12,7 @@ namespace {
 std::string block(const std::string& name, char type, std::size_t size) {
   std::string header(512, '\0');
   header.replace(0, name.size(), name);
-  std::snprintf(header.data() + 124, 12, "%011zo", size);
+  header.replace(124, 11, std::format("{:011o}", size));
   header[156] = type;
   header.replace(257, 8, std::string("ustar\00000", 8));
   unsigned sum = 8 * ' ';
