@@ -45,6 +45,9 @@ else()
 endif()
 # The system's own C++ library is older than the compiler's.
 add_link_options(-static-libstdc++ -static-libgcc)
+# A libstdc++ that was configured for glibc before 2.30, such as conda-forge's, would wait for a steady deadline on the
+# wall clock. Setting that clock back would then delay every timer, including those of Raft.
+add_compile_definitions(_GLIBCXX_USE_PTHREAD_COND_CLOCKWAIT=1)
 # In KiB. The default, 128 MiB, makes GCC collect garbage often.
 add_compile_options("$<$<OR:$<COMPILE_LANG_AND_ID:C,GNU>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:--param=ggc-min-heapsize=524288>")
 
