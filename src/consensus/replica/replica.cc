@@ -486,43 +486,34 @@ void Replica::hold_state(std::function<void(Result<raft::MachineSnapshot>)> done
   if (!apply_inbox_.post(std::move(input))) (*shared)(fail(Errc::NotOpen));
 }
 
+// The driver reports a result in the middle of a step, before publish(). So `done` waits for a fresh view.
+void Replica::post_change(std::function<void(Driver&, const ConfDone&)> change, ConfDone done) {
+  const ConfDone when_visible = [this, done = std::move(done)](const Result<>& result) {
+    fresh_view([done, result](const View&) { done(result); });
+  };
+  Work work = [change = std::move(change), when_visible](Driver& driver) { change(driver, when_visible); };
+  if (!raft_inbox_.post(std::move(work))) when_visible(fail(Errc::NotOpen));
+}
+
 void Replica::join(Member joiner, SteadyTime deadline, ConfDone done) {
-  auto shared = std::make_shared<ConfDone>(std::move(done));
-  const bool posted = raft_inbox_.post(Work([joiner = std::move(joiner), deadline, shared](Driver& driver) {
-    driver.join(joiner, deadline, std::move(*shared));
-  }));
-  if (!posted) (*shared)(fail(Errc::NotOpen));
+  post_change([=](Driver& driver, const ConfDone& then) { driver.join(joiner, deadline, then); }, std::move(done));
 }
 
 void Replica::remove(std::string node_id, SteadyTime deadline, ConfDone done) {
-  auto shared = std::make_shared<ConfDone>(std::move(done));
-  const bool posted = raft_inbox_.post(Work([id = std::move(node_id), deadline, shared](Driver& driver) {
-    driver.remove(id, deadline, std::move(*shared));
-  }));
-  if (!posted) (*shared)(fail(Errc::NotOpen));
+  post_change([=](Driver& driver, const ConfDone& then) { driver.remove(node_id, deadline, then); }, std::move(done));
 }
 
 void Replica::set_secret(const ClusterSecret& secret, Index conf_index, SteadyTime deadline, ConfDone done) {
-  auto shared = std::make_shared<ConfDone>(std::move(done));
-  const bool posted = raft_inbox_.post(Work([secret, conf_index, deadline, shared](Driver& driver) {
-    driver.set_secret(secret, conf_index, deadline, std::move(*shared));
-  }));
-  if (!posted) (*shared)(fail(Errc::NotOpen));
+  post_change([=](Driver& driver, const ConfDone& then) { driver.set_secret(secret, conf_index, deadline, then); },
+              std::move(done));
 }
 
 void Replica::attach(Attachments next, SteadyTime deadline, ConfDone done) {
-  auto shared = std::make_shared<ConfDone>(std::move(done));
-  const bool posted = raft_inbox_.post(Work([next = std::move(next), deadline, shared](Driver& driver) {
-    driver.attach(next, deadline, std::move(*shared));
-  }));
-  if (!posted) (*shared)(fail(Errc::NotOpen));
+  post_change([=](Driver& driver, const ConfDone& then) { driver.attach(next, deadline, then); }, std::move(done));
 }
 
 void Replica::transfer(RaftId to, SteadyTime deadline, ConfDone done) {
-  auto shared = std::make_shared<ConfDone>(std::move(done));
-  const bool posted = raft_inbox_.post(
-      Work([to, deadline, shared](Driver& driver) { driver.transfer(to, deadline, std::move(*shared)); }));
-  if (!posted) (*shared)(fail(Errc::NotOpen));
+  post_change([=](Driver& driver, const ConfDone& then) { driver.transfer(to, deadline, then); }, std::move(done));
 }
 
 void Replica::shut_down(Error why) {

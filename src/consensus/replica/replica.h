@@ -116,6 +116,7 @@ class Replica {
   void step(std::vector<raft::Message>&& messages);
   void peer_dead(RaftId peer);
   void unreachable(RaftId peer);
+  // When the `done` of one of these five is called, view() already shows the result.
   void join(Member joiner, SteadyTime deadline, ConfDone done);
   void remove(std::string node_id, SteadyTime deadline, ConfDone done);
   void set_secret(const ClusterSecret& secret, Index conf_index, SteadyTime deadline, ConfDone done);
@@ -307,6 +308,7 @@ class Replica {
   Result<> try_apply(const raft::Entry& entry, std::span<const std::shared_ptr<raft::Waiter>> waiters);
   void set_applied(Index index, Term term);
   UnappliedWrites::Progress apply_progress() const { return {applied(), clock_.now(), apply_stopped_.load()}; }
+  void post_change(std::function<void(Driver&, const ConfDone&)> change, ConfDone done);
   void post_read(Read&& read);
   void wait_applied(Index index, TimedRead&& read);
   void release_waits(bool all);

@@ -397,6 +397,22 @@ TEST_F(Trio, ReadsWaitForTheirIndex) {
   EXPECT_TRUE(second.replica->caught_up_with_start());
 }
 
+TEST_F(Trio, ViewShowsAMembershipChangeBeforeItIsAcknowledged) {
+  found();
+  std::size_t members = 0;
+  ASSERT_TRUE(reached([&] {
+    Replica& leading = *led().replica;
+    const auto remove = [&](ConfDone done) {
+      leading.remove("n3", soon(), [&, done = std::move(done)](const Result<>& result) {
+        members = leading.view().record.members.all().size();
+        done(result);
+      });
+    };
+    return wait(remove).has_value();
+  }));
+  EXPECT_EQ(members, 2u);
+}
+
 TEST_F(Trio, RestartReplaysWhatTheMachineHasNotYet) {
   found();
   write_many(30);
