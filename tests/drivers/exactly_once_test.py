@@ -57,20 +57,20 @@ class PlainClient:
 class Judge:
     """The database shop is on three of four nodes."""
 
-    def __init__(self):
+    def __init__(self, prefix=()):
         self.network = resources.enter_context(Network())
         cluster = resources.enter_context(Cluster(4, ["-tx-drain-timeout", "0s", "-auto-optimize-int", "0"]))
-        self.leader, follower, self.successor, self.relay = cluster.nodes
+        self.leader, self.follower, self.successor, self.relay = cluster.nodes
         for node in cluster.nodes:
             node.args += ["-raft-adv-addr", self.network.listen(PeerProxy, node)]
             join = None if node is self.leader else [self.leader.raft_addr]
-            node.start(join, prefix=shifted_clock("+0 x100")).wait_ready()  # so that records can expire
+            node.start(join, prefix=prefix).wait_ready()
         cluster.wait_voters(4)
         assert self.leader.request("PUT", "/databases/shop", {"nodes": ["n1", "n2", "n3"]})[0] == 201
         wait_for(lambda: all(node.request("GET", "/d/shop/readyz")[0] == 200 for node in cluster.nodes), "all copies")
         self.lead(self.leader)
         self.sql("CREATE TABLE t(v)")
-        paths = [("leader", self.leader), ("follower", follower), ("relay", self.relay)]
+        paths = [("leader", self.leader), ("follower", self.follower), ("relay", self.relay)]
         self.drivers = {
             path: resources.enter_context(Driver(f"rqlite://{self.network.listen(HttpProxy, node)}/shop"))
             for path, node in (paths if ALL_PATHS else [dice.choice(paths)])
@@ -268,30 +268,24 @@ def test_a_relay_does_not_resend_half_of_an_interactive_transaction():
 
 
 def test_a_driver_can_replay_what_a_follower_has_rolled_back_for_its_closed_connection():
-    """It has its own nodes, because it needs their timers, which the judge's fast clock can stop."""
-    with Network() as network, Cluster(2) as cluster:
-        leader, follower = cluster.nodes
-        for node in cluster.nodes:
-            node.args += ["-raft-adv-addr", network.listen(PeerProxy, node)]
-            node.start(None if node is leader else [leader.raft_addr]).wait_ready()
-        leader.execute("CREATE TABLE t(v)")
-        path = "/db/session?replayable&request_number="
-        token = leader.json("POST", f"{path}1&transaction_id={uuid.uuid4().hex}", ["BEGIN IMMEDIATE"])["session"]
+    with shared_judge() as judge:
+        path = "/d/shop/db/session?replayable&request_number="
+        token = judge.leader.json("POST", f"{path}1&transaction_id={uuid.uuid4().hex}", ["BEGIN IMMEDIATE"])["session"]
 
         def open_statements():
-            return [one["sql"] for one in leader.json("GET", "/activity")["transactions"]]
+            return [one["sql"] for one in judge.leader.json("GET", "/d/shop/activity")["transactions"]]
 
-        network.begin({0: "stall_response"})
-        with socket.create_connection((follower.host, follower.http), 60) as connection:
+        judge.network.begin({0: "stall_response"})
+        with socket.create_connection((judge.follower.host, judge.follower.http), 60) as connection:
             body = json.dumps(["SELECT v FROM t"])
             head = f"POST {path}2&session={token} HTTP/1.1\r\nHost: h\r\nContent-Length: {len(body)}"
             connection.sendall(f"{head}\r\n\r\n{body}".encode())
             wait_for(lambda: open_statements() == ["SELECT v FROM t"], "the statement to run")
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-        wait_for(lambda: network.abandoned, "the follower to notice the reset")
-        network.begin({})
+        wait_for(lambda: judge.network.abandoned, "the follower to notice the reset")
+        judge.network.begin({})
         wait_for(lambda: not open_statements(), "the rollback")
-        resent = leader.json("POST", f"{path}3&session={token}", ["SELECT v FROM t"])
+        resent = judge.leader.json("POST", f"{path}3&session={token}", ["SELECT v FROM t"])
         assert resent["cause"] == "disconnect", resent
 
 
@@ -313,7 +307,8 @@ def test_each_wait_of_a_driver_is_interrupted():
 
 
 def test_requests_that_outlive_their_records():
-    with shared_judge() as judge:
+    """The other tests need the real clock, because a fast one can stop the nodes' network timers."""
+    with Judge(shifted_clock("+0 x100")) as judge:
         for event in (judge.expiry, judge.load):
             requests = [request for run in judge.cases() for request in run({})]
             judge.run(
