@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <cstdio>
 #include <format>
 #include <vector>
 
@@ -17,7 +16,7 @@ std::string block(const std::string& name, char type, std::size_t size) {
   header.replace(257, 8, std::string("ustar\00000", 8));
   unsigned sum = 8 * ' ';
   for (const char byte : header) sum += static_cast<unsigned char>(byte);
-  std::snprintf(header.data() + 148, 8, "%06o", sum);
+  header.replace(148, 6, std::format("{:06o}", sum));
   return header;
 }
 
