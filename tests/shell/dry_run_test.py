@@ -80,6 +80,18 @@ def test_nothing_else_gets_out_of_a_dry_run():
             assert shell(node, mistyped, "-f", "other.sql")[0] == 2 and state(node) == before, mistyped
 
 
+def test_a_misspelled_end_of_a_transaction_has_the_error_of_sqlite():
+    with one_node() as node:
+        before = state(node)
+        for verb in ("COMMIT", "END", "ROLLBACK"):
+            text = f"BEGIN;\n{insert(1)}\n{verb} AND CHAIN;\n{insert(2)}\nCOMMIT;\n"
+            write(node, "migration.sql", text)
+            for arguments in DRY_RUNS:
+                code, _, error = shell(node, *arguments, stdin=text)
+                assert code == 1 and state(node) == before, (text, arguments, error)
+                assert 'near "AND": syntax error' in error and error.count("syntax error") == 1, error
+
+
 def test_a_leading_setting_applies():
     with one_node() as node:
         script = each("PRAGMA foreign_keys=ON", "PRAGMA foreign_keys", "PRAGMA foreign_keys=OFF")

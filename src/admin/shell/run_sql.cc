@@ -124,6 +124,8 @@ void Session::submit_in_dry_run(std::string_view text, const session::Statement&
       sql::same_name(statement.facts.pragma_name, "foreign_keys"))
     note("PRAGMA foreign_keys has no effect here, because the transaction of the dry run has begun");
   const Result<std::vector<std::string>> instead = dry_run_->replace(statement);
+  // SQLite's message names the mistake in a misspelled COMMIT or ROLLBACK, and EXPLAIN executes nothing.
+  if (!instead && statement.kind == Kind::Write) submit_own("EXPLAIN " + std::string(text));
   if (!instead) return refuse_statement(instead.error().text());
   if (instead->empty()) submit(text, {&statement, 1});
   const bool has_result = statement.kind == Kind::Savepoint || statement.kind == Kind::Release;
