@@ -7,6 +7,8 @@ import datetime
 import decimal
 import doctest
 import functools
+import gc
+import inspect
 import itertools
 import os
 import pickle
@@ -292,8 +294,10 @@ def test_an_exception_after_any_call_leaves_a_usable_connection():
     def interrupt(frame, event, _):
         in_driver = frame.f_globals["__name__"].startswith("rqlitepp") and frame.f_code.co_name != "<genexpr>"
         if in_driver and event in ("call", "c_return") and next(events) == point:
-            raise TimeoutError
+            errors.append(TimeoutError())  # its traceback keeps the driver's frames, as a reference cycle would
+            raise errors[-1]
 
+    errors = []
     for point in itertools.count():
         events, done = itertools.count(), 0
         with contextlib.suppress(TimeoutError):
@@ -310,6 +314,9 @@ def test_an_exception_after_any_call_leaves_a_usable_connection():
             break
         assert done < 3, f"the exception at event {point} was swallowed"
     assert point > 100
+    # The garbage collector would run these during a later statement, and swallow any exception that reaches them.
+    suspended = [one for one in gc.get_objects() if inspect.isgenerator(one) and one.gi_suspended]
+    assert not {one.__qualname__ for one in suspended if one.gi_frame.f_globals["__name__"].startswith("rqlitepp.")}
 
 
 def test_a_child_process_shares_neither_the_socket_nor_the_transaction():

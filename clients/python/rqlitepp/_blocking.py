@@ -140,6 +140,9 @@ class BlockingTransport:
         except StopIteration as stop:
             value: T = stop.value
             return value
+        except BaseException:
+            steps.close()  # else the garbage collector would run their `finally` clauses during a later statement
+            raise
 
     def _pause(self, seconds: float) -> Response | None:
         time.sleep(seconds)

@@ -69,6 +69,9 @@ class StreamTransport:
         except StopIteration as stop:
             value: T = stop.value
             return value
+        except BaseException:
+            steps.close()  # as in BlockingTransport
+            raise
 
     async def _exchange(self, exchange: Exchange) -> Response:
         if self._streams and (self._node != exchange.node or _is_closed(self._streams)):

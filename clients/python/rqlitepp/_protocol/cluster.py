@@ -93,6 +93,8 @@ def within(seconds: float, steps: Steps[T]) -> Steps[T]:
     except StopIteration as stop:
         value: T = stop.value
         return value
+    finally:
+        steps.close()
     raise Interrupted("no node has responded in time")
 
 
