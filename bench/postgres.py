@@ -9,6 +9,7 @@ during a measurement, so they neither slow PostgreSQL down nor disturb another s
 is followed by VACUUM ANALYZE, and the standbys replay everything before the benchmark continues.
 """
 
+import contextlib
 import glob
 import os
 import pwd
@@ -174,17 +175,13 @@ class Postgres:
 
     def cpu_seconds(self) -> float:
         """The CPU time of all servers, including their backends that have exited."""
-        postmasters = {server.pid for server in self.servers.values()}
-        seconds = 0.0
-        for path in glob.glob("/proc/[0-9]*/stat"):
-            try:
-                with open(path) as file:
-                    fields = file.read().rsplit(")", 1)[1].split()
-                if (pid := int(path.split("/")[2])) in postmasters or int(fields[1]) in postmasters:
-                    seconds += process_cpu_seconds(pid) + (int(fields[13]) + int(fields[14])) / TICKS
-            except OSError:
-                continue  # the process has exited
-        return seconds
+        postmasters = [server.pid for server in self.servers.values()]
+        while True:
+            ticks = sum(map(ticks_of_exited_children, postmasters))
+            seconds = sum(map(process_cpu_seconds, postmasters)) + cpu_seconds_of_children(postmasters)
+            # The time of a backend that exits during the scan moves to its parent, and may be missing from both sums.
+            if ticks == sum(map(ticks_of_exited_children, postmasters)):
+                return seconds + ticks / TICKS
 
     def pgbench(self, script: str, clients: int, seconds: int, *options: str) -> tuple[Outcome, int]:
         """Returns the measurement and the number of commits, which includes those of the warm-up."""
@@ -217,6 +214,26 @@ class Postgres:
         for server in self.servers.values():
             server.wait()
         self.servers.clear()
+
+
+def stat_fields(pid: int) -> list[str]:
+    """Those of /proc/PID/stat that follow the command's name."""
+    with open(f"/proc/{pid}/stat") as file:
+        return file.read().rsplit(")", 1)[1].split()
+
+
+def ticks_of_exited_children(pid: int) -> int:
+    return sum(map(int, stat_fields(pid)[13:15]))  # cutime and cstime
+
+
+def cpu_seconds_of_children(parents: list[int]) -> float:
+    """Of those that their parent has not yet waited for."""
+    seconds = 0.0
+    for pid in map(int, filter(str.isdecimal, os.listdir("/proc"))):
+        with contextlib.suppress(OSError):  # the process has exited
+            if int(stat_fields(pid)[1]) in parents:
+                seconds += process_cpu_seconds(pid)
+    return seconds
 
 
 def read_transaction_log(path: str) -> list[tuple[int, int]]:
