@@ -90,6 +90,8 @@ def test_a_misspelled_end_of_a_transaction_has_the_error_of_sqlite():
                 code, _, error = shell(node, *arguments, stdin=text)
                 assert code == 1 and state(node) == before, (text, arguments, error)
                 assert 'near "AND": syntax error' in error and error.count("syntax error") == 1, error
+                assert "EXPLAIN" not in error, error
+            assert f"migration.sql, line 3: {verb} AND CHAIN;" in shell(node, "--dry-run", "-f", "migration.sql")[2]
 
 
 def test_a_leading_setting_applies():

@@ -7,23 +7,23 @@ namespace rq::shell {
 
 using session::Kind;
 
-Result<std::vector<std::string>> DryRun::replace(const session::Statement& statement) {
-  using Texts = std::vector<std::string>;
+DryRun::Replacement DryRun::replace(const session::Statement& statement) {
   const std::string savepoint = " rqlite_dry_run;";
   const bool was_open = nesting_.open(), ends = nesting_.ends(statement);
   nesting_.apply(statement);
-  if (ends && statement.kind == Kind::Rollback) return Texts{"ROLLBACK TO" + savepoint, "RELEASE" + savepoint};
-  if (ends) return Texts{"RELEASE" + savepoint};
-  if (statement.kind == Kind::Begin && was_open) return fail(Errc::Sql, std::string(kNestedBegin));
-  if (statement.kind == Kind::Begin) return Texts{"SAVEPOINT" + savepoint};
-  if (nesting_.open() && !was_open) return Texts{"SAVEPOINT" + savepoint, std::string(statement.facts.text)};
-  if (statement.kind == Kind::Commit) return fail(Errc::Sql, "cannot commit - no transaction is active");
-  if (statement.kind == Kind::Rollback) return fail(Errc::Sql, "cannot rollback - no transaction is active");
-  // SQLite may understand a form that the shell does not.
+  if (ends && statement.kind == Kind::Rollback)
+    return {.statements = {"ROLLBACK TO" + savepoint, "RELEASE" + savepoint}};
+  if (ends) return {.statements = {"RELEASE" + savepoint}};
+  if (statement.kind == Kind::Begin && was_open) return {.error = std::string(kNestedBegin)};
+  if (statement.kind == Kind::Begin) return {.statements = {"SAVEPOINT" + savepoint}};
+  if (nesting_.open() && !was_open) return {.statements = {"SAVEPOINT" + savepoint, std::string(statement.facts.text)}};
+  if (statement.kind == Kind::Commit) return {.error = "cannot commit - no transaction is active"};
+  if (statement.kind == Kind::Rollback) return {.error = "cannot rollback - no transaction is active"};
+  // SQLite may understand a form that the shell does not. Otherwise EXPLAIN, which executes nothing, names the mistake.
   const sql::Verb verb = statement.facts.verb;
-  if (statement.kind == Kind::Write && (verb == sql::Verb::Commit || verb == sql::Verb::Rollback))
-    return fail(Errc::Sql, "syntax error at the end of a transaction");
-  return Texts();
+  if (statement.kind != Kind::Write || (verb != sql::Verb::Commit && verb != sql::Verb::Rollback)) return {};
+  return {.statements = {"EXPLAIN " + std::string(statement.facts.text) + ";"},
+          .error = "syntax error at the end of a transaction"};
 }
 
 bool DryRun::is_harmless(std::string_view command) {

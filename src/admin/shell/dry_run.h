@@ -11,7 +11,6 @@
 #include <utility>
 #include <vector>
 
-#include "base/result.h"
 #include "session/script.h"
 
 namespace rq::shell {
@@ -22,8 +21,12 @@ class DryRun {
   enum class Form : bool { Flag, Arguments };
   explicit DryRun(Form form) : form_(form) {}
 
-  // The statements to send instead of this one; none: send it as it is. Errc::Sql where SQLite would fail too.
-  Result<std::vector<std::string>> replace(const session::Statement& statement);
+  struct Replacement {
+    std::vector<std::string> statements = {};
+    std::string error = {};  // to report after them, where SQLite would fail too
+  };
+  // What to do instead of sending this statement. If both parts are empty, send it as it is.
+  Replacement replace(const session::Statement& statement);
   [[nodiscard]] bool in_transaction() const { return nesting_.open(); }  // as the scripts see it
 
   // False for a command whose effect a rollback would not undo.

@@ -123,14 +123,12 @@ void Session::submit_in_dry_run(std::string_view text, const session::Statement&
   if (is_setting && nesting_.open() && !dry_run_->in_transaction() &&
       sql::same_name(statement.facts.pragma_name, "foreign_keys"))
     note("PRAGMA foreign_keys has no effect here, because the transaction of the dry run has begun");
-  const Result<std::vector<std::string>> instead = dry_run_->replace(statement);
-  // SQLite's message names the mistake in a misspelled COMMIT or ROLLBACK, and EXPLAIN executes nothing.
-  if (!instead && statement.kind == Kind::Write) submit_own("EXPLAIN " + std::string(text));
-  if (!instead) return refuse_statement(instead.error().text());
-  if (instead->empty()) submit(text, {&statement, 1});
+  const auto [instead, problem] = dry_run_->replace(statement);
+  if (instead.empty() && problem.empty()) submit(text, {&statement, 1});
   const bool has_result = statement.kind == Kind::Savepoint || statement.kind == Kind::Release;
-  for (const std::string& one : *instead)
-    submit(one, session::split(one), has_result && &one == &instead->back() ? Echo::Result : Echo::Nothing);
+  for (const std::string& one : instead)
+    submit(one, session::split(one), has_result && &one == &instead.back() ? Echo::Result : Echo::Nothing, text);
+  if (!problem.empty()) return refuse_statement(problem);
   RQ_ASSERT(nesting_.open() || is_setting);
 }
 
@@ -148,7 +146,8 @@ void Session::roll_back_dry_run() {
 
 void Session::submit_own(const std::string& statement) { submit(statement, session::split(statement), Echo::Nothing); }
 
-void Session::submit(std::string_view text, std::span<const session::Statement> statements, Echo echo) {
+void Session::submit(std::string_view text, std::span<const session::Statement> statements, Echo echo,
+                     std::string_view input) {
   roll_back_after_error();
   const bool alone = statements.size() == 1;
   const Kind first = statements.empty() ? Kind::Read : statements[0].kind;
@@ -186,7 +185,8 @@ void Session::submit(std::string_view text, std::span<const session::Statement> 
   held_.texts.emplace_back(text);
   const bool silent = echo == Echo::Nothing ||
                       (settings_.style != Style::Piped && (first == Kind::Begin || (was_open && !nesting_.open())));
-  held_.origins.push_back({.place = scripts_.empty() ? Place() : scripts_.back(), .silent = silent});
+  held_.origins.push_back(
+      {.place = scripts_.empty() ? Place() : scripts_.back(), .silent = silent, .input = std::string(input)});
   if (nesting_.open() && !connection_.in_transaction() && !misspelled) return;
   flush();
   if (settings_.style == Style::Interactive && scripts_.empty() && !was_open && !failed_ &&
@@ -232,7 +232,7 @@ void Session::flush() {
                                                                         .edits_schema = held_.edits_schema});
   if (!reply && reply.error().code == Errc::Unsupported) return wait_for_end_of_transaction();
   const Held sent = std::exchange(held_, {});
-  const std::string place = std::exchange(place_, place_text(sent.origins[0].place, sent.texts[0]));
+  const std::string place = std::exchange(place_, place_text(sent.origins[0].place, sent.input(0)));
   if (reply) {
     written_ = std::max(written_, reply->raft_index);
     show_reply(sent, *reply, one_block || reply->merged);
@@ -327,7 +327,7 @@ void Session::show_reply(const Held& sent, const Connection::Reply& reply, bool 
       const Json& result = element->result;
       if (result.has("error")) {
         failed = true;
-        show_error(result["error"].text(), sent.origins[i].place, sent.texts[i]);
+        show_error(result["error"].text(), sent, i);
       } else if (one_block ? result.has("columns") || reply.merged : element + 1 == end && !sent.origins[i].silent) {
         shown = true;
         show_result(result);
@@ -338,10 +338,10 @@ void Session::show_reply(const Held& sent, const Connection::Reply& reply, bool 
   if (one_block && !shown && !failed) show_result(Json::object({{"time", reply.time}}));
 }
 
-void Session::show_error(const std::string& message, const Place& place, std::string_view statement) {
-  place_ = place_text(place, statement);
+void Session::show_error(const std::string& message, const Held& sent, std::size_t index) {
+  place_ = place_text(sent.origins[index].place, sent.input(index));
   result_error(message);
-  if (settings_.style != Style::Piped && has_no_break_space(statement))
+  if (settings_.style != Style::Piped && has_no_break_space(sent.input(index)))
     note(
         "the statement contains a no-break space (U+00A0), which is common in text copied from web pages. SQLite does "
         "not treat it as whitespace: replace it with an ordinary space");

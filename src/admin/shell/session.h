@@ -110,7 +110,7 @@ class Session {
 
   std::vector<std::string> command_names() const;
   std::vector<std::string> choices(std::string_view before);  // as in CompletionSources
-  const Schema& schema();  // for completion; cached for some seconds
+  const Schema& schema();                                     // for completion; cached for some seconds
 
  private:
   struct Command;
@@ -146,7 +146,7 @@ class Session {
   void show_rows(const Rows& rows);
   void note_effect(WriteEffect effect);  // after the error of a write
   void result_error(const std::string& text);
-  bool read_schema();  // into schema_, from the leader. False: an error was reported
+  bool read_schema();               // into schema_, from the leader. False: an error was reported
   void put(std::string_view text);  // where results go
 
   // run_sql.cc
@@ -154,6 +154,7 @@ class Session {
     Place place;
     bool silent = false;  // BEGIN and the end of a transaction print nothing
     std::string after;    // prompts
+    std::string input;    // what an error quotes, if a dry run sent another statement instead
   };
   struct Held {
     std::vector<std::string> texts;  // statements; in the style Piped, lines
@@ -164,9 +165,13 @@ class Session {
     bool writes = false, may_commit = false;   // one of them does; or commits, also in autocommit mode
     bool reads = false;                        // they are a single query
     bool must_wait = false;                    // the server takes only complete transactions
+    [[nodiscard]] std::string_view input(std::size_t i) const {
+      return origins[i].input.empty() ? texts[i] : origins[i].input;
+    }
   };
   enum class Echo : bool { Result, Nothing };
-  void submit(std::string_view text, std::span<const session::Statement> statements, Echo echo = Echo::Result);
+  void submit(std::string_view text, std::span<const session::Statement> statements, Echo echo = Echo::Result,
+              std::string_view input = {});
   void submit_own(const std::string& statement);
   void submit_in_dry_run(std::string_view text, const session::Statement& statement);
   bool skipped_as_nested(const session::Statement& statement);
@@ -179,7 +184,7 @@ class Session {
   void roll_back_after_error();
   bool refused_in_transaction(std::string_view command);  // true: the error was reported
   void show_reply(const Held& sent, const Connection::Reply& reply, bool one_block);
-  void show_error(const std::string& message, const Place& place, std::string_view statement);
+  void show_error(const std::string& message, const Held& sent, std::size_t index);
 
   // commands.cc
   void toggle(bool& setting, const std::string& argument);
@@ -321,10 +326,10 @@ class Session {
   std::chrono::steady_clock::time_point schema_read_{};
   std::uint64_t written_ = 0;  // index of the newest write of this session that is known
   Held held_;
-  session::Nesting nesting_;   // of the input
-  bool scripted_ = false;      // a script began the transaction
-  bool skipping_ = false;      // Transaction::Lost
-  bool failed_ = false;        // an error was reported since roll_back_after_error()
+  session::Nesting nesting_;                     // of the input
+  bool scripted_ = false;                        // a script began the transaction
+  bool skipping_ = false;                        // Transaction::Lost
+  bool failed_ = false;                          // an error was reported since roll_back_after_error()
   std::shared_ptr<const std::string> begun_in_;  // the script of the last transaction that one began
   std::size_t skipped_begins_ = 0;  // of transactions inside the one that is skipped, whose ends are still to come
   std::optional<DryRun> dry_run_;
