@@ -12,10 +12,10 @@ build_jobs() {
 # shellcheck disable=SC2120 # ./dev passes the arguments
 print_estimate() { # [FILE CPU_MINUTES]
   local minutes=0 jobs
-  [ -e build/release/bin/rqlited ] || minutes=36
+  [ -e build/release/bin/rqlited ] || minutes=23
   [ $# = 0 ] || [ -e "build/release/$1" ] || minutes=$((minutes + $2))
   jobs=$(build_jobs)
-  [ $minutes = 0 ] || say "the first build takes about $((minutes / jobs + 2)) minutes with $jobs jobs at 2 GHz"
+  [ $minutes = 0 ] || say "the first build takes about $((minutes / jobs + 2)) minutes with $jobs jobs; twice that on slow cores"
 }
 
 # With huge pages and larger caches in malloc, a compiler takes a tenth less time. The scripts that run both compilers
