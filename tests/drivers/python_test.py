@@ -286,6 +286,12 @@ def test_an_interrupt_or_a_signal_rolls_the_transaction_back():
         assert not connection.in_transaction
 
 
+def assert_no_generator_is_suspended():
+    """The garbage collector would run it during a later statement, and swallow any exception that reaches it."""
+    suspended = [one for one in gc.get_objects() if inspect.isgenerator(one) and one.gi_suspended]
+    assert not {one.__qualname__ for one in suspended if one.gi_frame.f_globals["__name__"].startswith("rqlitepp.")}
+
+
 def test_an_exception_after_any_call_leaves_a_usable_connection():
     """Python runs signal handlers when a function is entered, and after one in C has returned."""
     connection = rqlitepp.connect(new_database())
@@ -314,9 +320,7 @@ def test_an_exception_after_any_call_leaves_a_usable_connection():
             break
         assert done < 3, f"the exception at event {point} was swallowed"
     assert point > 100
-    # The garbage collector would run these during a later statement, and swallow any exception that reaches them.
-    suspended = [one for one in gc.get_objects() if inspect.isgenerator(one) and one.gi_suspended]
-    assert not {one.__qualname__ for one in suspended if one.gi_frame.f_globals["__name__"].startswith("rqlitepp.")}
+    assert_no_generator_is_suspended()
 
 
 def test_a_child_process_shares_neither_the_socket_nor_the_transaction():
@@ -371,6 +375,7 @@ def test_a_canceled_task_rolls_its_transaction_back():
         task.cancel()
         await asyncio.wait([task])
         assert task.cancelled() and not connection.in_transaction
+        assert_no_generator_is_suspended()  # while the task keeps the traceback
         assert await (await connection.execute("SELECT 1")).fetchall() == [(1,)]
         await connection.close()
 
