@@ -287,5 +287,27 @@ TEST(CaptureTest, SaysWhenTheDatabaseWasReplaced) {
   EXPECT_EQ(next(*rig.executor().journal().read(Index{6})), "7 rows 1");
 }
 
+TEST(CaptureTest, ContinuesAfterASnapshotFailsToInstall) {
+  const std::string path = "/data/image";
+  bool has_failed = true;
+  for (std::uint64_t call = 1; has_failed || call < 20; ++call) {
+    SCOPED_TRACE(call);
+    test::Rig rig;
+    rig.options().capture = true;
+    rig.open();
+    rig.apply({execute({"CREATE TABLE t(a)"})});
+    ASSERT_TRUE(rig.executor().make_durable());
+    const auto snapshot = *rig.executor().snapshot();
+    ASSERT_TRUE(io::write_file_atomically(rig.disk(), path, *rig.executor().read_image(snapshot.id, 0, 1U << 20)));
+    rig.executor().release(snapshot.id);
+    rig.disk().fail_call(call, Errc::NoSpace);
+    has_failed = !rig.executor().restore(snapshot, path);
+    rig.disk().heal();
+    ASSERT_TRUE(has_failed || call > 1);
+    rig.apply({execute({"INSERT INTO t VALUES(1)"})});
+    EXPECT_EQ(next(*rig.executor().journal().read(Index{2})), "3 rows 1");
+  }
+}
+
 }  // namespace
 }  // namespace rq::executor

@@ -178,17 +178,21 @@ Result<> SqlExecutor::restore(const raft::MachineSnapshot& snapshot, const std::
     position.term = snapshot.term;
   }
   if (image.empty()) {  // an empty database is the same to all engines
+    if (snapshot.index != Index{1}) return fail(Errc::BadRequest, "a snapshot with data needs its image");
     position.chain = ledger::kFirstChain;
     position.engine = engine_;
     position.gap = {};
   }
   // What led to the state isn't here; what the journal has may be of a database that was found to be wrong.
-  RQ_CHECK(journal_.end());
+  if (Result<> ended = journal_.end(); !ended) {
+    // The old database remains, and recovery restarts its journal. If that fails too, the next entry repeats it.
+    (void)alone([this] { return detach(), attach(applied_index()); });
+    return ended;
+  }
   journal_.inherit_delivered(decode_delivered(snapshot));
   if (!image.empty()) {
     RQ_CHECK(exchange(image, position));
   } else {
-    if (snapshot.index != Index{1}) return fail(Errc::BadRequest, "a snapshot with data needs its image");
     RQ_CHECK(alone([&]() -> Result<> {
       detach();
       RQ_CHECK(ledger::reset(*options_.disk, paths_, position, &journal_));
