@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "executor/supervised_run.h"
 
 namespace rq::sim {
 namespace {
@@ -44,7 +45,9 @@ void Clients::ask(pb::Request request, Call::Way way, Done done, Node* at) {
   call->way = way;
   auto told = std::make_shared<Done>(std::move(done));
   call->done = [told](const Result<command::Outcome>& result) {
-    if (auto once = std::exchange(*told, nullptr)) once(result);
+    // An operator who skips a long write also discards the other requests in its entry.
+    const bool skipped = result && result->error == executor::stopped_text(raft::Stop::Reason::Skip);
+    if (auto once = std::exchange(*told, nullptr)) once(skipped ? fail_without_effect(Errc::Canceled) : result);
   };
   world().after(kPatience, [told] {
     if (auto once = std::exchange(*told, nullptr)) once(fail(Errc::Timeout));
