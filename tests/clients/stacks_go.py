@@ -9,8 +9,11 @@ from installation import HERE, Availability, build, call, tool
 from manual import driver_example, write_examples
 
 
-def create_module(source: str, folder: str, frameworks: dict[str, str]) -> str:
-    """Copies a program and clients/go out of the checkout. Returns the versions of the frameworks' modules."""
+def create_module(source: str, folder: str, frameworks: dict[str, str], first: str = "") -> str:
+    """Copies a program and clients/go out of the checkout. Returns the versions of the frameworks' modules.
+
+    The modules that `first` requires get the versions that it names. All others get their newest.
+    """
     go = tool("go")
     shutil.copytree(os.path.join(HERE, "../../clients/go"), os.path.join(folder, "driver"), dirs_exist_ok=True)
     shutil.copytree(os.path.join(HERE, source), folder, dirs_exist_ok=True)
@@ -18,7 +21,8 @@ def create_module(source: str, folder: str, frameworks: dict[str, str]) -> str:
     if not os.path.exists(os.path.join(folder, "go.sum")):
         replacements = "replace rqlitepp => ./driver\nreplace rqlitepp/rqlitegorm => ./driver/rqlitegorm\n"
         Path(folder, "go.mod").write_text("module clients.test\n\ngo 1.27\n\n" + replacements)
-        call("go get", [go, "get", "."], folder)
+        for package in filter(None, (first, ".")):
+            call("go get", [go, "get", package], folder)
     versions = call("go list", [go, "list", "-m", "-f", "{{.Version}}", *frameworks.values()], folder).split()
     return ", ".join(f"{name} {version}" for name, version in zip(frameworks, versions, strict=True))
 
@@ -46,7 +50,9 @@ class GoWorkers:
             "sqlx": "github.com/jmoiron/sqlx",
             "Bun": "github.com/uptrace/bun",
         }
-        versions = create_module("driver-go-workers", folder, frameworks)
+        # River compiles only with a driver of its own version, which can be published later.
+        river_driver = "github.com/riverqueue/river/riverdriver/riversqlite"
+        versions = create_module("driver-go-workers", folder, frameworks, first=river_driver)
         build(["env", "CGO_ENABLED=0", "go", "build", "-buildvcs=false", "-o", "workers", "."], folder)
         return [sys.executable, os.path.join(HERE, "driver_go_workers_test.py")], versions
 
