@@ -110,7 +110,7 @@ class Session {
 
   std::vector<std::string> command_names() const;
   std::vector<std::string> choices(std::string_view before);  // as in CompletionSources
-  const Schema& schema();                                     // for completion; cached for some seconds
+  const Schema& schema();  // for completion; cached for some seconds
 
  private:
   struct Command;
@@ -146,7 +146,7 @@ class Session {
   void show_rows(const Rows& rows);
   void note_effect(WriteEffect effect);  // after the error of a write
   void result_error(const std::string& text);
-  bool read_schema();               // into schema_, from the leader. False: an error was reported
+  bool read_schema();  // into schema_, from the leader. False: an error was reported
   void put(std::string_view text);  // where results go
 
   // run_sql.cc
@@ -326,10 +326,10 @@ class Session {
   std::chrono::steady_clock::time_point schema_read_{};
   std::uint64_t written_ = 0;  // index of the newest write of this session that is known
   Held held_;
-  session::Nesting nesting_;                     // of the input
-  bool scripted_ = false;                        // a script began the transaction
-  bool skipping_ = false;                        // Transaction::Lost
-  bool failed_ = false;                          // an error was reported since roll_back_after_error()
+  session::Nesting nesting_;   // of the input
+  bool scripted_ = false;      // a script began the transaction
+  bool skipping_ = false;      // Transaction::Lost
+  bool failed_ = false;        // an error was reported since roll_back_after_error()
   std::shared_ptr<const std::string> begun_in_;  // the script of the last transaction that one began
   std::size_t skipped_begins_ = 0;  // of transactions inside the one that is skipped, whose ends are still to come
   std::optional<DryRun> dry_run_;
