@@ -289,7 +289,8 @@ def test_an_interrupt_or_a_signal_rolls_the_transaction_back():
 def assert_no_generator_is_suspended():
     """The garbage collector would run it during a later statement, and swallow any exception that reaches it."""
     suspended = [one for one in gc.get_objects() if inspect.isgenerator(one) and one.gi_suspended]
-    assert not {one.__qualname__ for one in suspended if one.gi_frame.f_globals["__name__"].startswith("rqlitepp.")}
+    ours = [one.gi_frame for one in suspended if one.gi_frame.f_globals["__name__"].startswith("rqlitepp.")]
+    assert all(frame.f_code.co_name == "<genexpr>" for frame in ours), ours  # closing those runs none of their code
 
 
 def test_an_exception_after_any_call_leaves_a_usable_connection():
