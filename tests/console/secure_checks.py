@@ -164,10 +164,12 @@ def test_users_are_managed_in_the_console(console):
         act("Revoke " + token, "Revoke")
         wait_for(lambda: token not in browser.text("tbody"), "the token leaves the list", pause=0.05)
         assert (status(first), status(second)) == (401, 200)
+        position = browser.find("tbody").location
         other.kill()
+        browser.wait(".verdict.warn", other.id)
+        assert browser.find("tbody").location == position  # or a click could hit the button of another user
         act("Drop eve", "Drop", input="eve")
         browser.wait(".notice.warn", "not confirmed by " + other.id)
-        browser.wait(".verdict.warn", other.id)
         assert status(second) == 401
 
 
