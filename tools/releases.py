@@ -8,6 +8,7 @@ release with this version (`@mixed` in tests/cluster/harness.py).
 
 import argparse
 import ast
+import os
 import sys
 import tempfile
 import tomllib
@@ -90,7 +91,7 @@ def check(commit: str, cases: list[MixedCase], options: argparse.Namespace) -> l
     checks = release_drivers.checks(release, options.skip_unchanged) if release else []
     checks += [] if options.drivers else server_checks(commit, cases)
     outcomes = []
-    with ThreadPoolExecutor(2) as pool:
+    with ThreadPoolExecutor(2 * len(os.sched_getaffinity(0))) as pool:  # as in run_tests.py: they wait much of the time
         for running in [pool.submit(each) for each in checks]:
             for outcome in running.result():
                 print("FAIL" if outcome.problem else "ok  ", f"{outcome.passed:5}", outcome.title, flush=True)
