@@ -6,6 +6,7 @@ The tests come from the release's commit, which no later change can edit. Each r
 import ast
 import contextlib
 import functools
+import os
 import re
 import shutil
 import subprocess
@@ -192,11 +193,18 @@ def judge_need(title: str, tests: list[str], adapted_output: str, plain_output: 
     return Outcome(title, 0, "")
 
 
+def sampled_driver(release: Release) -> str:
+    drivers = sorted({run.driver for run in runs_of(release) if run.driver})
+    return drivers[int(os.environ.get("RQ_COMMIT_SEED") or 1) % len(drivers)]
+
+
 def check_new_driver(release: Release, run: Run, only_changed: bool) -> list[Outcome]:
     title = f"new driver: {run}"
     listed = [each for each in exclusions() if each.applies_to(release.number, run)]
     with released_tree(release, run) as tree:
         changed = changed_tests(tree, TOP, run) if only_changed else None
+    if only_changed and changed is None and run.driver not in ("", sampled_driver(release)):
+        return [Outcome(f"{title}: not in this commit's sample; the release check runs it", 0, "")]
     chosen = [] if changed is None else changed + [test for each in listed for test in each.tests]
     if changed is not None and not chosen:
         return [Outcome(f"{title}: unchanged, so ./dev test all runs it", 0, "")]

@@ -111,7 +111,10 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="./dev releases", description=__doc__)
     parser.add_argument("release", nargs="?", default="previous", choices=["previous", "all", *commits])
     parser.add_argument("--drivers", action="store_true", help="run only the driver tests, which need no old server")
-    unchanged = "with the new drivers, omit the tests that ./dev test all still has in the same form"
+    unchanged = (
+        "with the new drivers, omit the tests that ./dev test all still has in the same form; "
+        "if that leaves a whole suite for each driver, run it for one, which depends on the commit"
+    )
     parser.add_argument("--skip-unchanged", action="store_true", help=unchanged)
     options = parser.parse_args()
     choice = options.release
