@@ -23,6 +23,9 @@ EXPORT_ORDERS = """return (async () => {
   const { scan } = await import("./lib/scan.js");
   return (await scan(tables.find((table) => table.name === "orders"), { filters: [], sort: null })).length;
 })()"""
+WARNING_EDGES = """scrollTo(0, 0);
+return [...document.querySelectorAll(".verdict")].map((each) => each.getBoundingClientRect())
+  .map(({ top, bottom }) => [top, bottom])"""
 
 
 @contextlib.contextmanager
@@ -171,6 +174,12 @@ def test_users_are_managed_in_the_console(console):
         act("Drop eve", "Drop", input="eve")
         browser.wait(".notice.warn", "not confirmed by " + other.id)
         assert status(second) == 401
+
+        browser.look(1280, 320, "light")  # shorter than the list
+        node.kill()
+        browser.wait(".verdict.bad", "may be out of date")
+        (top, above), (below, bottom) = browser.run(WARNING_EDGES)
+        assert 0 <= top < above <= below < bottom <= 320, (top, above, below, bottom)
 
 
 def test_table_grants_suffice_for_query_data_and_schema(console):

@@ -13,8 +13,8 @@ const kColumns = ["Name", "Permissions", "Tokens", "Actions"];
 
 /** @param {import("../app.js").View} view */
 export async function show(view) {
-  const problem = el("p", { class: "verdict bad pinned", role: "alert", hidden: true });
-  const doubt = el("p", { class: "verdict warn pinned", role: "alert", hidden: true });
+  const problem = el("p", { class: "verdict bad", role: "alert", hidden: true });
+  const doubt = el("p", { class: "verdict warn", role: "alert", hidden: true });
   const rows = el("tbody");
   const dropped = el("p", { class: "muted" });
   let drawn = "";
@@ -52,7 +52,8 @@ export async function show(view) {
   const head = kColumns.map((text) => el("th", { scope: "col", class: text === "Actions" ? "n" : null, text }));
   const table = el("table", { class: "stacked" }, el("thead", {}, el("tr", {}, head)), rows);
   // A warning above the table would move another user's buttons under the pointer when it appears.
-  view.root.append(el("div", { class: "panel scroll", tabindex: 0 }, table), dropped, doubt, problem);
+  const warnings = el("div", { class: "pinned" }, doubt, problem);
+  view.root.append(el("div", { class: "panel scroll", tabindex: 0 }, table), dropped, warnings);
   while (!view.signal.aborted) {
     await new Promise((resolve) => setTimeout(resolve, kRefreshMs));
     if (document.visibilityState === "visible") await again();
