@@ -50,6 +50,10 @@ class Run:
     def __str__(self) -> str:
         return f"{self.script} ({self.driver})" if self.driver else self.script
 
+    @property
+    def needs_typescript(self) -> bool:
+        return "typescript" in str(self)
+
 
 @dataclass(frozen=True)
 class Exclusion:
@@ -89,19 +93,16 @@ def runs_of(release: Release) -> list[Run]:
 
 
 @contextlib.contextmanager
-def released_tree(release: Release, run: Run) -> Iterator[Path]:
+def released_tree(release: Release) -> Iterator[Path]:
     with tempfile.TemporaryDirectory(prefix="rq-release-") as directory:
         extract(release.commit, Path(directory), "LICENSE", "clients", "docs")
         extract(release.commit, Path(directory), "tests/clients", "tests/cluster", "tests/drivers")
-        if "typescript" in str(run):
-            extract(release.commit, Path(directory), "tests/console", "tools/console")
         yield Path(directory)
 
 
-def install_typescript(top: Path, run: Run) -> None:
+def install_typescript(top: Path) -> None:
     """The test itself has only loopback."""
-    if "typescript" in str(run):
-        subprocess.check_output([sys.executable, "-B", top / "tests/console/npm.py"])
+    subprocess.check_output([sys.executable, "-B", top / "tests/console/npm.py"])
 
 
 def replace_drivers(tree: Path) -> None:
@@ -115,7 +116,7 @@ def replace_drivers(tree: Path) -> None:
             source.unlink()
     ignore = shutil.ignore_patterns("*_test.go")
     shutil.copytree(TOP / "clients/go", tree / "clients/go", ignore=ignore, dirs_exist_ok=True)
-    (tree / "build").symlink_to(TOP / "build")  # for the TypeScript compiler
+    (tree / "build").symlink_to(TOP / "build")  # the tests run tsc and esbuild from there
 
 
 def split_import(statement: ast.stmt) -> list[ast.stmt]:
@@ -166,15 +167,18 @@ def run_in(tree: Path, run: Run, *tests: str, **environment: str) -> tuple[int, 
 
 
 def check_released_driver(release: Release, run: Run) -> list[Outcome]:
-    with released_tree(release, run) as tree:
-        install_typescript(tree, run)
+    with released_tree(release) as tree:
+        if run.needs_typescript:
+            extract(release.commit, tree, "tests/console", "tools/console")
+            install_typescript(tree)
         return [outcome_of(f"released driver: {run}", *run_in(tree, run))]
 
 
 def run_with_new_drivers(release: Release, run: Run, adaptations: list[Exclusion], tests: list[str]) -> tuple[int, str]:
     """Without tests, it runs all."""
-    with released_tree(release, run) as tree:
-        install_typescript(TOP, run)
+    if run.needs_typescript:
+        install_typescript(TOP)
+    with released_tree(release) as tree:
         replace_drivers(tree)
         for edit in (edit for each in adaptations for edit in each.replace):
             text = (tree / edit["file"]).read_text()
@@ -201,7 +205,7 @@ def sampled_driver(release: Release) -> str:
 def check_new_driver(release: Release, run: Run, only_changed: bool) -> list[Outcome]:
     title = f"new driver: {run}"
     listed = [each for each in exclusions() if each.applies_to(release.number, run)]
-    with released_tree(release, run) as tree:
+    with released_tree(release) as tree:
         changed = changed_tests(tree, TOP, run) if only_changed else None
     if only_changed and changed is None and run.driver not in ("", sampled_driver(release)):
         return [Outcome(f"{title}: not in this commit's sample; the release check runs it", 0, "")]
