@@ -1,9 +1,10 @@
 """Runs clang-tidy with the compile commands of a build, and reports findings only in the given files.
 
-Nearly all of the time goes into library headers, several seconds per run. So the source files of one directory are
-checked as one translation unit, or in smaller groups if their private names collide. A header is checked as part of the
-given source files that include it, or else by itself. A group that passed is not checked again until a file that it
-includes, its flags or the configuration change; the directory of the clone does not count.
+Nearly all of the time goes into library headers and their templates. So the source files of one layer, such as
+src/node, are checked as one translation unit, and those whose private names collide with others are checked again
+apart. A header is checked as part of the given source files that include it, or else by itself. A group that passed is
+not checked again until a file that it includes, its flags or the configuration change; the directory of the clone does
+not count.
 """
 
 import functools
@@ -17,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 PROGRAM = "clang-tidy-22"  # it does not search system headers, and so takes a third of the time of version 16
-PATH_FLAGS = ("-I", "-D", "-std=")
+PATH_FLAGS = ("-I", "-isystem", "-D", "-std=")
 ENVIRONMENT = {**os.environ, "GLIBC_TUNABLES": os.environ.get("RQ_FAST_MALLOC", "")}  # see tools/build.bash
 
 
@@ -33,13 +34,9 @@ def compile_flags(top: Path, build: Path) -> dict[Path, list[str]]:
     """By source file: include paths, macros and the standard. Only the compiler can use its precompiled headers."""
     flags = {}
     for entry in json.loads((build / "compile_commands.json").read_text()):
-        words = shlex.split(entry["command"])
+        words = shlex.split(entry["command"].replace(" -isystem ", " -isystem"))  # each flag is one word
         for source in sources_of(top, Path(entry["file"])):
-            flags[source] = [
-                word
-                for previous, word in zip(words, words[1:], strict=False)
-                if word.startswith(PATH_FLAGS) or "-isystem" in (previous, word)
-            ]
+            flags[source] = [word for word in words if word.startswith(PATH_FLAGS)]
     return flags
 
 
@@ -71,11 +68,14 @@ def digest(path: str) -> str:
     return hashlib.sha256(Path(path).read_bytes()).hexdigest()
 
 
-def split(names: list[str], output: str) -> tuple[list[str], list[str]]:
-    """Separates the files with a compiler error from the others, or else halves the group."""
-    errors = "\n".join(line for line in output.splitlines() if line.endswith("[clang-diagnostic-error]"))
+def groups_to_repeat(names: list[str], output: str) -> list[list[str]]:
+    """The files with a compiler error. The other files have passed, unless there are findings elsewhere."""
+    findings = [line for line in output.splitlines() if re.match(r"\S.*: error: ", line)]
+    errors = "\n".join(line for line in findings if line.endswith("[clang-diagnostic-error]"))
     apart = [name for name in names[1:] if f"/{name}:" in errors] or names[len(names) // 2 :]
-    return [name for name in names if name not in apart], apart
+    others = [name for name in names if name not in apart]
+    are_all_apart = all(any(f"/{name}:" in line for name in apart) for line in findings)
+    return [apart] if findings and are_all_apart else [others, apart]
 
 
 def check(top: Path, build: Path, passed: Path, files: list[str]) -> list[str]:
@@ -87,7 +87,7 @@ def check(top: Path, build: Path, passed: Path, files: list[str]) -> list[str]:
     checked_headers: set[str] = set()
 
     def check_group(names: list[str]) -> str:
-        flags = widest([flags_for(top / name, known) for name in names])
+        flags = list(dict.fromkeys(flag for name in names for flag in flags_for(top / name, known)))
         source = units / (names[0].replace("/", "-") + (".c" if names[0].endswith(".c") else ".cc"))
         source.write_text("".join(f'#include "{top / name}"  // NOLINT\n' for name in names))
         rule = subprocess.run(["c++", "-M", "-w", *flags, source], capture_output=True, text=True, check=False)
@@ -98,14 +98,14 @@ def check(top: Path, build: Path, passed: Path, files: list[str]) -> list[str]:
         checked_headers.update(own)
         header_filter = "/(" + "|".join(re.escape(each) for each in [*names, *own]) + ")$"
         command = [PROGRAM, "--quiet", f"--config-file={top}/.clang-tidy", "--header-filter=" + header_filter]
-        command += [str(source), "--", "-w", f"--gcc-install-dir={gcc_directory()}", *flags]
+        command += [str(source), "--", "-w", "-ferror-limit=0", f"--gcc-install-dir={gcc_directory()}", *flags]
         inputs = [*command, *included, *map(digest, [*included, f"{top}/.clang-tidy"])]
         stamp = passed / hashlib.sha256("\n".join(inputs).replace(f"{top}/", "").encode()).hexdigest()
         if stamp.exists():
             return ""
         done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, check=False)
         if len(names) > 1 and "[clang-diagnostic-error]" in done.stdout:
-            problem = "\n".join(filter(None, map(check_group, split(names, done.stdout))))
+            problem = "\n".join(filter(None, map(check_group, groups_to_repeat(names, done.stdout))))
         else:
             exited = f"{names[0]}: {PROGRAM} exited with {done.returncode}"
             problem = "" if done.returncode == 0 else done.stdout.strip() or done.stderr.strip() or exited
@@ -113,9 +113,9 @@ def check(top: Path, build: Path, passed: Path, files: list[str]) -> list[str]:
             stamp.touch()
         return problem
 
-    groups: dict[tuple[Path, str], list[str]] = {}
+    groups: dict[tuple[str, ...], list[str]] = {}
     for name in sorted(set(files) - set(headers)):
-        groups.setdefault((Path(name).parent, Path(name).suffix), []).append(name)
+        groups.setdefault((*Path(name).parent.parts[:2], Path(name).suffix), []).append(name)
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         problems = list(pool.map(check_group, sorted(groups.values(), key=len, reverse=True)))
         problems += pool.map(check_group, [[name] for name in headers if name not in checked_headers])

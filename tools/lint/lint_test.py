@@ -180,6 +180,15 @@ class LintTest(unittest.TestCase):
                 self.assertEqual(code, 0, output)
                 (self.top / name).unlink()
 
+    def test_a_collision_hides_no_finding_in_another_file(self):
+        self.write({"src/b.cc": CLEAN["src/a.cc"]})
+        self.assertEqual(self.lint("--only", "clang-tidy")[0], 0)
+        # Only the template's instance has this finding, and the compiler creates that after the collision.
+        self.write({"src/c.cc": "template <class T>\ndouble half(T n) { return n / 2; }\ndouble one = half(3);\n"})
+        code, output = self.lint("--only", "clang-tidy")
+        self.assertEqual(code, 1)
+        self.assertRegex(output, r"src/c\.cc:2:.*bugprone-integer-division")
+
     def test_an_exempt_file_that_is_gone(self):
         self.exempt("src/moved.cc")
         code, output = self.lint("--only", "shellcheck")
