@@ -11,7 +11,7 @@ endforeach()
 function(framework_test name script)  # further arguments are variables for its environment
   rq_test(NAME frameworks_${name} COMMAND ${isolated} ${installed}/python/bin/python ${CMAKE_CURRENT_SOURCE_DIR}/${script})
   set_tests_properties(frameworks_${name} PROPERTIES LABELS driver TIMEOUT 900 FIXTURES_REQUIRED frameworks_python
-                       ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONPYCACHEPREFIX=${installed}/bytecode")
+                       ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1")
   set_property(TEST frameworks_${name} APPEND PROPERTY ENVIRONMENT ${ARGN})
 endfunction()
 

@@ -40,7 +40,7 @@ def install_once(folder, wanted, install):
 
 def install_python():
     pip = [PYTHON / "bin/python", "-m", "pip", "--quiet", "--disable-pip-version-check"]
-    install = [*pip, "install", "--no-compile", "--no-deps", "--only-binary=:all:"]
+    install = [*pip, "install", "--no-deps", "--only-binary=:all:"]
 
     def install_frameworks():
         run(sys.executable, "-m", "venv", PYTHON)
