@@ -40,6 +40,8 @@ void crash_on_thread(void (*crash)()) {
   (void)std::signal(SIGSEGV, SIG_DFL);  // instead of a sanitizer's handler
   report_fatal_signals();
   std::thread([crash] {
+    const stack_t none{.ss_flags = SS_DISABLE};
+    ::sigaltstack(&none, nullptr);  // a sanitizer's stack is too small for the report
     name_this_thread("doomed");
     crash();
   }).join();
