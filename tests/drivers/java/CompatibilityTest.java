@@ -44,6 +44,7 @@ public final class CompatibilityTest {
             limits(db);
             clock(db);
             syntax(db);
+            sums(db);
             claims(db);
             String reals = "SELECT CAST(column1 AS DOUBLE PRECISION) FROM (VALUES(12345678.90), (-0.00025), "
                     + "(123456789012345.5)) v";
@@ -166,6 +167,19 @@ public final class CompatibilityTest {
         fails(db, "nested calls", "SELECT " + "abs(1 + ".repeat(20) + "?" + ")".repeat(20), TENTH);
         fails(db, "incomplete input", "SELECT (CURRENT_DATE");
         fails(db, "syntax error", "DELETE FROM s WHERE at < CURRENT_TIMESTAMP) AND id = 5");
+    }
+
+    /** The binary error of a sum is proportional to its terms, which may be much larger than its result. */
+    private static void sums(Connection db) throws SQLException {
+        run(db, "CREATE TABLE entries(is_credit, v NUMERIC)");
+        run(db, "INSERT INTO entries VALUES(1, 19876543.21), (0, -19876543.11), (0, 0)");
+        for (String sum : new String[] {"sum(v)", "-sum(-v)", "sum(DISTINCT v)", "sum(ALL +v ORDER BY v DESC)",
+            "sum(CASE WHEN is_credit THEN abs(v) ELSE -abs(v) END)", "avg(/* */ DISTINCT -v) * -3",
+            "sum(v) FILTER (WHERE v <> 0)", "sum(v) OVER ()", "sum(v) FILTER (WHERE v <> 0) OVER w",
+            "max(v) OVER w + min(v) OVER ()", "CASE (1) WHEN 1 THEN (0.3) END - 0.2",
+            "(SELECT end + CASE WHEN end > 0 THEN CASE WHEN 1 THEN -0.2 END ELSE t.end END FROM (SELECT 0.3 end) t)"}) {
+            assert run(db, "SELECT " + sum + " = ? FROM entries WINDOW w AS () LIMIT 1", TENTH).equals("1") : sum;
+        }
     }
 
     /** The guard of a comparison must not cost a job queue its row locks. */

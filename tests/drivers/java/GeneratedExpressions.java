@@ -90,7 +90,8 @@ public final class GeneratedExpressions {
             case 6 -> compare("both", where(code(pick("", "NOT "), "(", amountCondition(), pick(" AND ", " OR "),
                     timeCondition(), ")")), first);
             case 7 -> {
-                Code total = code(pick("sum(", "max("), sum(0), ")");
+                Code term = pick(sum(0), code("CASE WHEN id % 2 = 0 THEN ", sum(0), " ELSE -a END"));
+                Code total = code(pick("sum(", "sum(DISTINCT ", "max("), term, pick(")", ") FILTER (WHERE id <> 3)"));
                 compare("totals", code("SELECT q FROM t GROUP BY q HAVING ", total, operator(),
                         near(code("SELECT ", total, " FROM t GROUP BY q")), " ORDER BY q"), first);
             }
@@ -187,7 +188,7 @@ public final class GeneratedExpressions {
             case 6 -> code("(", sum(0), ")");
             case 7 -> code("(", sum(0), ") * ", decimal(pick("1.19", "0.07", "3")));
             case 8 -> code("abs(", sum(0), ")");
-            case 9 -> code("(CASE WHEN a - b + b >= a + ", decimal(pick(0, 1)), " THEN ", sum(0), " ELSE a END)");
+            case 9 -> code("CASE WHEN a - b + b >= a + ", decimal(pick(0, 1)), " THEN ", sum(0), " ELSE a END");
             default -> code("(SELECT sum(u.a) FROM t u WHERE u.q = t.q)");
         };
     }

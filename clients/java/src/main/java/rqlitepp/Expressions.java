@@ -20,12 +20,12 @@ import java.util.stream.Collectors;
  * <p>The clock gets fractions and the JVM's zone. A comparison with a time fails for a value that would compare
  * wrongly. If a parameter is an amount, arithmetic loses its binary error. Everything else stays as it is.
  *
- * <p>This is no parser. Within each pair of parentheses, every part has a letter for its kind, and patterns over those
- * letters find the expressions whose neighbors show that they are complete:
+ * <p>This is no parser. Within each pair of parentheses and each CASE, every part has a letter for its kind, and
+ * patterns over those letters find the expressions whose neighbors show that they are complete:
  * <pre>
  * T D C  a timestamp, a date, a time of day     a  an amount         s  sum() or avg()    n  any other operand
  * + *    additive and multiplicative operators  =  comparison or IN  B  BETWEEN           &amp;  AND
- * k      what any expression can follow         S  the same, but not a comparison         e  END
+ * k      what any expression can follow         S  the same, but not a comparison
  * x      what binds its neighbors in another way
  * </pre>
  */
@@ -33,7 +33,7 @@ final class Expressions {
     private static final Pattern TOKEN = Pattern.compile("(?i)((?:\\d+\\.?\\d*|\\.\\d+)(?:e[-+]?\\d+)?+(?!\\w)|x'\\w*'"
             + "|<<|>>|->>?|[<>=!]++)|" + Sql.TOKEN.pattern(), Pattern.DOTALL);
     private static final Pattern ARITHMETIC =
-            Pattern.compile("(?<=^|[kS=B&])(\\+?[nas](?:[+*]\\+?[nas])++|s)(?![x+*])");
+            Pattern.compile("(?<=^|[kS=B&])(\\+?[nas](?:[+*]\\+?[nas])++|\\+?s)(?![x+*])");
     private static final Pattern COMPARISON =
             Pattern.compile("(?<=^|[k&])(?<!B[^&]{1,20}&)[nasTDC](k?=|k?B[nasTDC]&)[nasTDC](?![x+*=])");
     private static final Pattern TIME_ARITHMETIC = Pattern.compile("[TDC][+*]|[+*][TDC]");
@@ -86,7 +86,7 @@ final class Expressions {
         }
     }
 
-    /** Reads up to and including the closing parenthesis. `head` is the word before the opening one. */
+    /** Reads up to and including the closing parenthesis or END. `head` is the word before the opening one, or CASE. */
     private Part readGroup(String head, String opening) throws SQLException {
         List<Part> parts = new ArrayList<>();
         String previous = "";
@@ -102,15 +102,19 @@ final class Expressions {
             assigns = word.equals("SET") || assigns && !word.equals("WHERE") && !word.equals("RETURNING");
             if (head.equals("CAST") && previous.equals("AS") && word.matches("DATE|(DATE)?TIME.*")) {
                 throw refusal("a cast to " + word, "SQLite would keep only the first number");
-            } else if (word.equals(")")) {
-                closing = space + word;
+            } else if (word.equals(")") || head.equals("CASE") && word.equals("END") && !previous.equals(".")
+                    && kindsOf(parts).matches(".*[nasTDCx]")) { // elsewhere, it is a column
+                closing = space + token.group();
+            } else if (word.equals("CASE") && !previous.equals(".")) {
+                parts.add(readGroup(word, space + token.group()));
+                word = "END";
             } else {
                 add(parts, previous, word, word.equals("(") ? readGroup(previous, space + word)
                         : single(space, previous, word, assigns));
             }
             previous = word;
         }
-        String kinds = join(parts, part -> String.valueOf(part.kind()));
+        String kinds = kindsOf(parts);
         if (TIME_ARITHMETIC.matcher(kinds).find()) {
             throw refusal("arithmetic on a time", "calculate in Java, or use datetime() or date()");
         }
@@ -123,22 +127,40 @@ final class Expressions {
         if (head.equals("IN") && !isTime) { // a list is no operand
             return new Part('x', text);
         }
+        if (FUNCTIONS.getOrDefault(head, 'n') == 's' && (parts.size() != 1 || isTime)) {
+            return new Part('n', text, text, sizeOfTerm(parts), 2);
+        }
         return parts.size() != 1 || isTime ? new Part(isTime ? kinds.charAt(0) : 'n', text)
                 : new Part('n', text, opening + parts.get(0).plain() + closing, "(" + parts.get(0).size() + ")",
                         parts.get(0).roundings());
     }
 
-    /** A qualified name and a call are one part. */
+    /** The argument of sum() or avg() without its sign, because the terms may cancel each other. */
+    private static String sizeOfTerm(List<Part> parts) {
+        List<String> words = parts.stream()
+                .map(part -> String.join(" ", Sql.tokens(part.text())).toUpperCase(Locale.ROOT)).toList();
+        int begin = !words.isEmpty() && words.get(0).matches("DISTINCT|ALL") ? 1 : 0;
+        int end = words.contains("ORDER") ? words.indexOf("ORDER") : words.size();
+        return "(" + join(parts.subList(0, begin), Part::text) + " abs(1.0 * ("
+                + join(parts.subList(begin, end), Part::text) + ")))";
+    }
+
+    /** A qualified name is one part, and so is a call with its FILTER and OVER clauses. */
     private void add(List<Part> parts, String previous, String word, Part next) {
         Part part = next;
         boolean continues = word.equals("(") || word.equals(".") || previous.equals(".");
         if (continues && !parts.isEmpty() && parts.get(parts.size() - 1).kind() == 'n') {
             String name = parts.remove(parts.size() - 1).text();
             char kind = word.equals("(") ? FUNCTIONS.getOrDefault(previous, 'n') : 'n';
-            boolean addsOneExpression = kind == 's' && next.size().startsWith("(");
-            part = addsOneExpression
+            part = kind == 's'
                     ? new Part(kind, name + next.plain(), name + next.plain(), name + next.size(), next.roundings() + 1)
                     : new Part(kind, name + next.text());
+        } else if (previous.matches("FILTER|OVER") && (kindsOf(parts) + next.kind()).matches(".*[ns]xn")) {
+            String clause = parts.remove(parts.size() - 1).text() + next.text();
+            Part call = parts.remove(parts.size() - 1);
+            String text = call.text() + clause;
+            part = call.kind() == 's'
+                    ? new Part('s', text, text, call.size() + clause, call.roundings()) : new Part('n', text);
         }
         hasTime |= ENCODINGS.containsKey(part.kind());
         parts.add(part);
@@ -156,11 +178,10 @@ final class Expressions {
             case "=", "==", "<>", "!=", "<", "<=", ">", ">=", "IN" -> '=';
             case "BETWEEN" -> 'B';
             case "AND" -> '&';
-            case "END" -> 'e';
             case "SET", "," -> assigns ? 'S' : 'k';
             case "NOT", "FROM" -> previous.matches("IS|DISTINCT") ? 'S' : 'k';
-            case "SELECT", "DISTINCT", "ALL", "ON", "WHERE", "BY", "HAVING", "VALUES", "RETURNING", "CASE", "WHEN",
-                    "THEN", "ELSE", "OR" -> 'k';
+            case "SELECT", "DISTINCT", "ALL", "ON", "WHERE", "BY", "HAVING", "VALUES", "RETURNING", "WHEN", "THEN",
+                    "ELSE", "OR" -> 'k';
             case "%", "|", "&", "~", "<<", ">>", "->", "->>", "COLLATE", "OVER", "FILTER" -> 'x';
             default -> 'n';
         };
@@ -223,13 +244,17 @@ final class Expressions {
     private static List<Part> replace(List<Part> parts, Pattern pattern, Function<List<Part>, Part> merge) {
         List<Part> result = new ArrayList<>();
         int end = 0;
-        for (Matcher match = pattern.matcher(join(parts, part -> String.valueOf(part.kind()))); match.find();) {
+        for (Matcher match = pattern.matcher(kindsOf(parts)); match.find();) {
             result.addAll(parts.subList(end, match.start()));
             end = match.end();
             result.add(merge.apply(parts.subList(match.start(), end)));
         }
         result.addAll(parts.subList(end, parts.size()));
         return result;
+    }
+
+    private static String kindsOf(List<Part> parts) {
+        return join(parts, part -> String.valueOf(part.kind()));
     }
 
     private static String join(List<Part> parts, Function<Part, String> field) {
