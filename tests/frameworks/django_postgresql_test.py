@@ -320,6 +320,12 @@ def test_refusals_name_the_construct():
         "RANDOM": "rows.values_list(Func(function='random', output_field=FloatField()))",
         "constant integer": "rows.order_by(V(1).asc())",
         "in a constraint": "AddConstraint('r', CheckConstraint(condition=Q(json__contains={'a': [1]}), name='x'))",
+        "in index expressions": "AddIndex('r', Index(Reverse('text'), name='x'))",
+        "in CHECK": "AddConstraint('r', CheckConstraint(condition=Q(text=Reverse('text')), name='x'))",
+        "in partial index": "CreateModel('x', [('t', TextField())], "
+        "{'indexes': [Index(fields=['t'], condition=Q(t=Reverse('t')), name='x')]})",
+        "in generated": "AddField('r', 'x', GeneratedField(expression=Reverse('text'), output_field=TextField(), "
+        "db_persist=True))",
         "NaN": "rows.update(real=float('nan'))",
         "15 significant": "AddField('r', 'x', DecimalField(max_digits=20, decimal_places=0, default=10**17 + 1))",
         "ArrayField": "AddField('r', 'x', ArrayField(DateField(), null=True))",

@@ -3,9 +3,10 @@
 import contextlib
 import copy
 import re
+from types import TracebackType
 from typing import Any
 
-from django.db import NotSupportedError, transaction
+from django.db import NotSupportedError, OperationalError, transaction
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 from django.db.backends.ddl_references import Columns
 from django.db.models.sql import Query
@@ -24,6 +25,16 @@ class PostgreSQLSchemaEditor(DatabaseSchemaEditor):
 
     sql_create_index = "CREATE INDEX %(name)s ON %(table)s (%(columns)s)%(condition)s"
     sql_delete_index = sql_delete_unique = "DROP INDEX IF EXISTS %(name)s"  # an import leaves some out
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        try:
+            super().__exit__(kind, error, trace)  # which runs the deferred statements
+        except OperationalError as deferred:
+            _check_subqueries(deferred)
+            raise
+        _check_subqueries(error)
 
     def execute(self, sql: Any, params: Any = ()) -> None:
         if isinstance(sql, str) and (clause := _VALIDATION.fullmatch(sql)):
@@ -125,6 +136,12 @@ class PostgreSQLSchemaEditor(DatabaseSchemaEditor):
 
     def _with_literals(self, sql: Sql) -> str:
         return sql[0] % tuple(map(self.quote_value, sql[1]))
+
+
+def _check_subqueries(error: BaseException | None) -> None:
+    """The server judges this, because Django also compiles the constraints that it only removes."""
+    if isinstance(error, OperationalError) and (place := re.search("subqueries prohibited (in .*)", str(error))):
+        refuse(f"Reverse or another subquery {place[1]}")
 
 
 def _check_constraint(constraint: Any) -> None:
