@@ -10,6 +10,7 @@ import sys
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 import release_check
 import release_drivers
@@ -131,6 +132,24 @@ class ReleasesTest(unittest.TestCase):
         ok, failed = "ok   test_a    1.00 s\n", "FAIL test_a\n"
         for adapted, plain, is_needed in ((ok, failed, True), (ok, ok, False), ("", "", False)):
             self.assertEqual(not release_drivers.judge_need("", ["test_a"], adapted, plain).problem, is_needed)
+
+    def test_each_driver_is_in_the_sample_of_some_commit(self):
+        runs = [release_drivers.Run("a_test.py", driver) for driver in ("", "go", "java", "python")]
+        sampled = []
+        for seed in "123":
+            with (
+                mock.patch.dict(os.environ, RQ_COMMIT_SEED=seed),
+                mock.patch("release_drivers.runs_of", lambda _: runs),
+            ):
+                sampled.append(release_drivers.sampled_driver(None))
+        self.assertEqual(sorted(sampled), ["go", "java", "python"])
+
+    def test_a_linked_npm_installer_uses_the_lock_file_of_this_version(self):
+        with tempfile.TemporaryDirectory() as tree:
+            Path(tree, "typescript").symlink_to(TOP / "clients/typescript")
+            installer = {"__file__": f"{tree}/typescript/../../tests/console/npm.py"}
+            exec(Path(installer["__file__"]).read_text(), installer)
+        self.assertEqual(Path(installer["SETTINGS"]), TOP / "tools/console")
 
     def test_an_exclusion_must_name_a_run_of_a_release(self):
         runs = [release_drivers.Run("a_test.py"), release_drivers.Run("b_test.py", "go")]

@@ -4,7 +4,7 @@ import os
 import shutil
 import subprocess
 
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "../.."))
+TOP = os.path.abspath(os.path.join(os.path.dirname(os.path.realpath(__file__)), "../.."))
 SETTINGS = os.path.join(TOP, "tools/console")
 FOLDER = os.path.join(TOP, "build/console-tools")
 

@@ -103,7 +103,7 @@ def checkstyle(files: list[str]) -> list[str]:
 
 def node_modules() -> Path:
     """The packages that tools/console pins."""
-    installer = (TOP / "tests/console/npm.py").resolve()
+    installer = TOP / "tests/console/npm.py"
     return Path(subprocess.check_output([sys.executable, "-B", installer], text=True).splitlines()[-1])
 
 
