@@ -2,6 +2,9 @@
 include(GNUInstallDirs)
 set(doc_dir ${CMAKE_INSTALL_DATADIR}/doc/rqlite)
 
+# The file of the server's symbols is named after the build ID, which not every compiler adds by default.
+target_link_options(rqlited PRIVATE LINKER:--build-id=sha1)
+
 install(TARGETS rqlited rqlite rqbench RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 # rqlite-pg-import is a Python zip application: one file that runs wherever it is copied.
 set(pg_import_dir ${CMAKE_CURRENT_BINARY_DIR}/pg_import)
