@@ -37,6 +37,8 @@ final class Expressions {
     private static final Pattern COMPARISON =
             Pattern.compile("(?<=^|[k&])(?<!B[^&]{1,20}&)[nasTDC](k?=|k?B[nasTDC]&)[nasTDC](?![x+*=])");
     private static final Pattern TIME_ARITHMETIC = Pattern.compile("[TDC][+*]|[+*][TDC]");
+    /** The operators that have the letter n or x. */
+    private static final String BEFORE_OPERAND = "[.%|&~]|<<|>>|->>?|IS|LIKE|ESCAPE|COLLATE";
     private static final int CHARACTERS_MAX = 500_000;
     private static final String CLOCK = " rtrim(rtrim(strftime('%s%%H:%%M:%%f', %s), '0'), '.')";
     private static final Map<String, Character> FUNCTIONS =
@@ -102,8 +104,8 @@ final class Expressions {
             assigns = word.equals("SET") || assigns && !word.equals("WHERE") && !word.equals("RETURNING");
             if (head.equals("CAST") && previous.equals("AS") && word.matches("DATE|(DATE)?TIME.*")) {
                 throw refusal("a cast to " + word, "SQLite would keep only the first number");
-            } else if (word.equals(")") || head.equals("CASE") && word.equals("END") && !previous.equals(".")
-                    && kindsOf(parts).matches(".*[nasTDCx]")) { // elsewhere, it is a column
+            } else if (word.equals(")") || head.equals("CASE") && word.equals("END")
+                    && !previous.matches(BEFORE_OPERAND) && lastKinds(parts, 1).matches("[nasTDCx]")) { // else a column
                 closing = space + token.group();
             } else if (word.equals("CASE") && !previous.equals(".")) {
                 parts.add(readGroup(word, space + token.group()));
@@ -155,7 +157,7 @@ final class Expressions {
             part = kind == 's'
                     ? new Part(kind, name + next.plain(), name + next.plain(), name + next.size(), next.roundings() + 1)
                     : new Part(kind, name + next.text());
-        } else if (previous.matches("FILTER|OVER") && (kindsOf(parts) + next.kind()).matches(".*[ns]xn")) {
+        } else if (previous.matches("FILTER|OVER") && (lastKinds(parts, 2) + next.kind()).matches("[ns]xn")) {
             String clause = parts.remove(parts.size() - 1).text() + next.text();
             Part call = parts.remove(parts.size() - 1);
             String text = call.text() + clause;
@@ -255,6 +257,10 @@ final class Expressions {
 
     private static String kindsOf(List<Part> parts) {
         return join(parts, part -> String.valueOf(part.kind()));
+    }
+
+    private static String lastKinds(List<Part> parts, int count) {
+        return kindsOf(parts.subList(Math.max(parts.size() - count, 0), parts.size()));
     }
 
     private static String join(List<Part> parts, Function<Part, String> field) {
