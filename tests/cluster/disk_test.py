@@ -7,6 +7,7 @@ usage: disk_test.py [name...]     (needs the right to mount; else all is skipped
 """
 import contextlib
 import os
+import resource
 import shutil
 import subprocess
 import tempfile
@@ -93,6 +94,22 @@ def test_write_that_no_disk_can_take():
         )
         n.execute("INSERT INTO t VALUES(3)")
         assert n.rows("SELECT count(*), max(v) FROM t WHERE typeof(v)='integer'")[0][1] == 3
+
+
+def test_write_beyond_the_file_size_limit():
+    """As under `ulimit -f`. A quota gives another errno, which the node treats alike."""
+    with Cluster(1) as c:
+        n = c.start().leader()
+        n.execute("CREATE TABLE t(v)")
+        resource.prlimit(n.process.pid, resource.RLIMIT_FSIZE, (70_000_000, resource.RLIM_INFINITY))
+        assert refused(
+            n,
+            "INSERT INTO t WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM s LIMIT 12000) "
+            "SELECT randomblob(9000) FROM s",
+            "it had no effect",
+        )
+        n.execute("INSERT INTO t VALUES(1)")
+        assert n.rows("SELECT v FROM t") == [[1]]
 
 
 NO_TEMP = [

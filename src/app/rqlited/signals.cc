@@ -27,7 +27,7 @@ std::atomic<int> stop_pauses{0};
 }  // namespace
 
 Signals::Signals() {
-  for (const int number : {SIGPIPE, SIGUSR1, SIGUSR2}) std::signal(number, SIG_IGN);
+  for (const int number : {SIGPIPE, SIGXFSZ, SIGUSR1, SIGUSR2}) std::signal(number, SIG_IGN);
   sigemptyset(&set_);
   for (const int number : {SIGINT, SIGTERM, SIGHUP, SIGQUIT, kReplace}) sigaddset(&set_, number);
   pthread_sigmask(SIG_BLOCK, &set_, nullptr);

@@ -1,5 +1,5 @@
 // Signals of the process (docs/reference/commands.md#signals): SIGINT and SIGTERM stop it gracefully, SIGHUP reloads,
-// SIGQUIT prints the stack of every thread and ends it with code 2; SIGPIPE, SIGUSR1 and SIGUSR2 have no effect.
+// SIGQUIT prints the stack of every thread and ends it with code 2; SIGPIPE, SIGXFSZ, SIGUSR1 and SIGUSR2 are ignored.
 #pragma once
 
 #include <chrono>

@@ -1,8 +1,13 @@
 #include "base/error.h"
 
+#include <cerrno>
 #include <utility>
 
 namespace rq {
+
+Errc errc_of_errno(int number) {
+  return number == ENOSPC || number == EDQUOT || number == EFBIG ? Errc::NoSpace : Errc::Io;
+}
 
 std::string_view fixed_text(Errc code) {
   switch (code) {

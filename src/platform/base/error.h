@@ -87,6 +87,7 @@ struct Error {
 };
 
 std::string_view fixed_text(Errc code);  // empty: the detail is the text
+Errc errc_of_errno(int number);          // NoSpace for a full disk, a quota or the file size limit; otherwise Io
 
 // Whether another attempt can succeed once there is a leader. It says nothing about the effect of this one.
 constexpr bool awaits_leader(Errc code) {

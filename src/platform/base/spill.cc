@@ -38,7 +38,7 @@ Spills& spills() {
 
 std::unexpected<Error> system_error(std::string_view operation) {
   const int code = errno;
-  return fail(code == ENOSPC || code == EDQUOT || code == EFBIG ? Errc::NoSpace : Errc::Io,
+  return fail(errc_of_errno(code),
               "cannot " + std::string(operation) + " a temporary file: " + std::generic_category().message(code));
 }
 

@@ -34,11 +34,7 @@ std::unexpected<Error> failed(std::string_view call, const std::string& path, in
   if (number == EROFS) text += " (a systemd service can write only to the directories of ReadWritePaths=)";
   if (is_out_of_descriptors(number))
     return fail(Error{Errc::NoSpace, text, WriteEffect::Unknown, Cause::NoDescriptors});
-  const Errc code = number == ENOENT                                          ? Errc::NotFound
-                    : number == ENOSPC || number == EDQUOT || number == EFBIG ? Errc::NoSpace
-                    : number == EEXIST                                        ? Errc::AlreadyExists
-                                                                              : Errc::Io;
-  return fail(code, text);
+  return fail(number == ENOENT ? Errc::NotFound : number == EEXIST ? Errc::AlreadyExists : errc_of_errno(number), text);
 }
 
 class PosixFile final : public File {

@@ -31,8 +31,7 @@ constexpr int kPublishAttempts = 100;
 bool is_missing(int number) { return number == ENOENT || number == ESTALE; }
 
 std::unexpected<Error> system_failure(const char* action, const std::string& path, int number = errno) {
-  Errc code = Errc::Io;
-  if (number == ENOSPC || number == EDQUOT || number == EFBIG) code = Errc::NoSpace;
+  const Errc code = errc_of_errno(number);
   return fail(code, std::string("cannot ") + action + " " + path + ": " + std::generic_category().message(number));
 }
 

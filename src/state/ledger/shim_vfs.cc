@@ -162,8 +162,7 @@ class Shim final : public ShimVfs {
 int file_close(sqlite3_file* file) {
   ShimFile* self = of(file);
   self->shim->closed(self);
-  const int rc = self->base->pMethods->xClose(self->base);
-  return rc;
+  return self->base->pMethods->xClose(self->base);
 }
 int file_read(sqlite3_file* file, void* out, int size, sqlite3_int64 at) {
   ShimFile* self = of(file);
@@ -320,9 +319,11 @@ Result<> Shim::install() {
 
 int Shim::note(int rc, const char* call, Role role) {
   if (rc == SQLITE_OK) return rc;
-  const Errc code = (rc & 0xff) == SQLITE_FULL ? Errc::NoSpace : Errc::Io;
-  note(Error{
-      code, std::string(role == Role::Temporary ? "temporary file " : "database ") + call + ": " + sqlite3_errstr(rc)});
+  // SQLite reports a quota, and a WAL index that cannot grow, as I/O errors.
+  const bool full = rc == SQLITE_FULL || ((rc == SQLITE_IOERR_WRITE || rc == SQLITE_IOERR_SHMSIZE) &&
+                                          errc_of_errno(base_->xGetLastError(base_, 0, nullptr)) == Errc::NoSpace);
+  const std::string file = role == Role::Temporary ? "temporary file " : "database ";
+  note(Error{full ? Errc::NoSpace : Errc::Io, file + call + ": " + sqlite3_errstr(full ? SQLITE_FULL : rc)});
   return rc;
 }
 

@@ -4,7 +4,9 @@
 #include <gtest/gtest.h>
 #include <sqlite3.h>
 #include <stdlib.h>
+#include <unistd.h>
 
+#include <cerrno>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -458,6 +460,75 @@ TEST_F(LedgerOnFiles, SpilledTransactionsAreOneCommit) {
   EXPECT_EQ(position_.index, Index{4});
   EXPECT_EQ(number(db_, "SELECT sum(length(b)) FROM t"), 3000 * 310);
   EXPECT_EQ(number(db_, "SELECT count(*) FROM pragma_integrity_check WHERE integrity_check='ok'"), 1);
+}
+
+// Fails the writes of SQLite's unix VFS to one of the two files. Only the WAL index is written one byte at a time.
+class FailingWrites {
+ public:
+  enum class File { Wal, Index };
+
+  FailingWrites(File file, int number) {
+    file_ = file;
+    number_ = number;
+    replace(reinterpret_cast<sqlite3_syscall_ptr>(write));
+  }
+  ~FailingWrites() { replace(nullptr); }
+
+ private:
+  static void replace(sqlite3_syscall_ptr function) {
+    sqlite3_vfs* const vfs = sqlite3_vfs_find("unix");
+    for (const char* call : {"pwrite", "pwrite64"}) vfs->xSetSystemCall(vfs, call, function);
+  }
+  static ssize_t write(int fd, const void* bytes, std::size_t size, off_t offset) {
+    if ((size == 1) != (file_ == File::Index)) return ::pwrite(fd, bytes, size, offset);
+    errno = number_;
+    return -1;
+  }
+
+  static inline File file_;
+  static inline int number_;
+};
+
+// The first region of the WAL index has room for 4,062 frames, and each further one for 4,096.
+constexpr const char* kExtendIndex = "INSERT INTO t VALUES(zeroblob(4100 * 4096))";
+
+TEST_F(LedgerOnFiles, LackOfSpaceIsNoIoError) {
+  open();
+  ASSERT_EQ(apply("CREATE TABLE t(v)"), SQLITE_OK);
+  for (const auto file : {FailingWrites::File::Wal, FailingWrites::File::Index}) {
+    for (const int number : {ENOSPC, EDQUOT, EFBIG, EIO}) {
+      const FailingWrites failing(file, number);
+      ASSERT_NE(apply(kExtendIndex), SQLITE_OK);
+      const Error error = shim_->take_error().value_or(Error{});
+      EXPECT_EQ(error.code, number == EIO ? Errc::Io : Errc::NoSpace) << number << ": " << error.text();
+      EXPECT_EQ(error.text().ends_with("is full"), number != EIO) << number << ": " << error.text();
+    }
+  }
+  ASSERT_EQ(apply(kExtendIndex), SQLITE_OK);
+  EXPECT_EQ(number(db_, "SELECT count(*) FROM t"), 1);
+}
+
+// SQLite extends the index after it has written the commit frame. The entry is then retried, or found by the recovery.
+TEST_F(LedgerOnFiles, CommitThatCannotExtendTheIndexTakesEffectOnce) {
+  open();
+  ASSERT_EQ(apply("CREATE TABLE t(v)"), SQLITE_OK);
+  for (const std::int64_t rows : {1, 2}) {
+    exec(db_, "PRAGMA cache_spill=OFF");
+    {
+      const FailingWrites failing(FailingWrites::File::Index, ENOSPC);
+      ASSERT_NE(apply(kExtendIndex), SQLITE_OK);
+    }
+    EXPECT_EQ(shim_->take_error().value_or(Error{}).code, Errc::NoSpace);
+    shim_->trim_wal();
+    EXPECT_EQ(number(db_, "SELECT count(*) FROM t"), rows - 1);
+    if (rows == 2) {
+      ASSERT_EQ(apply(kExtendIndex), SQLITE_OK);
+    }
+    kill();
+    open();
+    EXPECT_EQ(position_.index, Index{2 + static_cast<std::uint64_t>(rows)});
+    EXPECT_EQ(number(db_, "SELECT count(*) FROM t"), rows);
+  }
 }
 
 TEST_F(LedgerOnFiles, TheClockIsTheOneThatWasSet) {
