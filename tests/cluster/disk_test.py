@@ -198,10 +198,13 @@ class FailingDisk:
 
 
 def fill_until_it_fails(node, reads_from):
-    """Rows of 300 kB until one is not acknowledged; which were."""
+    """Rows of 300 kB until one is not acknowledged, or the node has handed over without an error; which were."""
     acknowledged = set()
     for i in range(2000):
         try:
+            if node.state() != "Leader":  # the other nodes would accept more than fits on its disk
+                print("     handed over after %d rows" % i)
+                break
             status, body = node.request(
                 "POST", "/db/execute", ["INSERT INTO t(id, v) VALUES(%d, randomblob(300000))" % i], timeout=15
             )
