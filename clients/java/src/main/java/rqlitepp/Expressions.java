@@ -114,7 +114,7 @@ final class Expressions {
                 add(parts, previous, word, word.equals("(") ? readGroup(previous, space + word)
                         : single(space, previous, word, assigns));
             }
-            previous = word;
+            previous = previous.equals(".") ? "" : word; // a qualified name is no keyword
         }
         String kinds = kindsOf(parts);
         if (TIME_ARITHMETIC.matcher(kinds).find()) {
