@@ -207,7 +207,7 @@ struct Leader final : Gate::Log, Committer::Host {
     if (!TrialWrite::is_possible(request, use)) return give_up();
     const auto seen = std::make_shared<Proposal>();
     for (const std::string& table : use.used.names()) seen->query += "SELECT * FROM " + table + ";";
-    seen->query += "SELECT sql FROM sqlite_schema";
+    seen->query += "SELECT sql FROM sqlite_schema WHERE name <> 'sqlite_rq_once'";  // clients do not see that row
     const auto open = [this, seen](const std::function<void(const TrialWrite::Snapshot*)>& run) {
       seen->rows = db.rows(seen->query);
       const std::shared_ptr<View> view = db.view();
