@@ -180,7 +180,9 @@ public final class CompatibilityTest {
             "(SELECT end + CASE WHEN end > 0 THEN CASE WHEN 1 THEN -0.2 END ELSE t.end END FROM (SELECT 0.3 end) t)",
             "(SELECT CASE WHEN 2 IS end AND 2 LIKE end AND 3 % end || end THEN filter END - 0.2 FROM (SELECT 2 end, "
                     + "0.3 filter))",
-            "(SELECT CASE WHEN 1 THEN t.like END - 0.2 FROM (SELECT 0.3 \"like\") t)"}) {
+            "(SELECT CASE WHEN 1 THEN t.like END - 0.2 FROM (SELECT 0.3 \"like\") t)",
+            "(SELECT CASE WHEN 1 THEN like END - 0.2 FROM (SELECT 0.3 \"like\"))",
+            "(SELECT CASE WHEN 2 GLOB end AND 3 NOT LIKE end THEN glob END - 0.2 FROM (SELECT 2 end, 0.3 AS glob))"}) {
             assert run(db, "SELECT " + sum + " = ? FROM entries WINDOW w AS () LIMIT 1", TENTH).equals("1") : sum;
         }
     }

@@ -37,8 +37,9 @@ final class Expressions {
     private static final Pattern COMPARISON =
             Pattern.compile("(?<=^|[k&])(?<!B[^&]{1,20}&)[nasTDC](k?=|k?B[nasTDC]&)[nasTDC](?![x+*=])");
     private static final Pattern TIME_ARITHMETIC = Pattern.compile("[TDC][+*]|[+*][TDC]");
-    /** The operators that have the letter n or x. */
-    private static final String BEFORE_OPERAND = "[.%|&~]|<<|>>|->>?|IS|LIKE|ESCAPE|COLLATE";
+    /** Operators that have the letter n or x. Where an operand is due, SQLite takes those words for names. */
+    private static final Pattern SYMBOL_OPERATOR = Pattern.compile("[.%|&~]|<<|>>|->>?");
+    private static final Pattern WORD_OPERATOR = Pattern.compile("IS|LIKE|GLOB|REGEXP|MATCH|ESCAPE|COLLATE");
     private static final int CHARACTERS_MAX = 500_000;
     private static final String CLOCK = " rtrim(rtrim(strftime('%s%%H:%%M:%%f', %s), '0'), '.')";
     private static final Map<String, Character> FUNCTIONS =
@@ -94,6 +95,7 @@ final class Expressions {
         String previous = "";
         String closing = "";
         boolean assigns = false;
+        boolean followsOperand = false; // otherwise, END is a column
         while (closing.isEmpty() && token.find()) {
             if (token.group(1) == null && token.group(2) == null) { // a comment
                 continue;
@@ -104,8 +106,7 @@ final class Expressions {
             assigns = word.equals("SET") || assigns && !word.equals("WHERE") && !word.equals("RETURNING");
             if (head.equals("CAST") && previous.equals("AS") && word.matches("DATE|(DATE)?TIME.*")) {
                 throw refusal("a cast to " + word, "SQLite would keep only the first number");
-            } else if (word.equals(")") || head.equals("CASE") && word.equals("END")
-                    && !previous.matches(BEFORE_OPERAND) && lastKinds(parts, 1).matches("[nasTDCx]")) { // else a column
+            } else if (word.equals(")") || head.equals("CASE") && word.equals("END") && followsOperand) {
                 closing = space + token.group();
             } else if (word.equals("CASE") && !previous.equals(".")) {
                 parts.add(readGroup(word, space + token.group()));
@@ -113,6 +114,10 @@ final class Expressions {
             } else {
                 add(parts, previous, word, word.equals("(") ? readGroup(previous, space + word)
                         : single(space, previous, word, assigns));
+            }
+            if (!word.equals("NOT")) {
+                followsOperand = lastKinds(parts, 1).matches("[nasTDCx]") && !SYMBOL_OPERATOR.matcher(word).matches()
+                        && !(followsOperand && WORD_OPERATOR.matcher(word).matches());
             }
             previous = previous.equals(".") ? "" : word; // a qualified name is no keyword
         }
