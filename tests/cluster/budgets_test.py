@@ -135,6 +135,7 @@ def test_a_program_that_keeps_filling_the_disk_does_not_get_the_reserve():
         for kept in (1700, 1400, 1100):  # so many pages need a statement journal on the disk
             fill_disk(node)
             wait_for(lambda: Path(node.dir, "db.sqlite-wal").stat().st_size < MIB // 4, "a checkpoint", PATIENCE)
+            node.rows("SELECT 1", "strong")  # waits for the thread that refills the reserve
             wait_finding(node, "disk_full")
             fill_disk(node)
             node.execute(f"DELETE FROM t WHERE rowid > {kept}")
