@@ -123,6 +123,16 @@ def test_cached_statements_follow_their_values():
     assert REFUSAL in str(outcome(ours, write, [{"u": "day"}, {"u": "year"}]))
 
 
+def test_a_negated_column_has_the_precedence_of_its_sql():
+    operands = ["(~c.bool1)", "(~c.bool1).label('x')", "type_coerce(~c.bool1, Boolean)", "(~cast(c.int1, Boolean))"]
+    operands += ["(~and_(c.bool1, c.bool2))", "and_(c.bool1)", "Grouping(~c.bool1)"]
+    rules = ["{}.is_(True)", "{}.is_not(False)", "{}.is_(None)", "~{}.is_(None)", "{} == c.bool2", "{} < c.bool2"]
+    rules += ["{}.is_distinct_from(c.bool2)", "c.bool2.is_distinct_from({})", "c.bool2 >= {}", "{}.not_in([True])"]
+    rules += ["{}.in_([])", "{}.not_in([])", "{}.in_([True, False])", "{}.in_(select(c.bool2).correlate(None))"]
+    rules += ["{}.between(c.bool2, c.bool1)", "({} <= ~c.bool2).is_(None)"]
+    assert_same(*(rule.format(operand) for rule in rules for operand in operands))
+
+
 def test_other_statements():
     assert_same(
         "c.tz1 + datetime.timedelta(days=30) < f.now()",

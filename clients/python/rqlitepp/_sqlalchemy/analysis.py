@@ -48,6 +48,14 @@ def unwrap(element: Any) -> Any:
     return element
 
 
+def operand_of_bare_not(element: Any) -> Any:
+    """The operand of a NOT that SQLAlchemy renders without parentheses, or None."""
+    while element.__visit_name__ in _WRAPPERS and element.__visit_name__ != "grouping":
+        element = getattr(element, _WRAPPERS[element.__visit_name__])
+    is_bare = isinstance(element, elements.AsBoolean) and element.operator is operators.is_false
+    return element.element if is_bare else None
+
+
 def raw_sql(element: Any) -> str:
     """The text of text() or literal_column(), and otherwise nothing."""
     if isinstance(element, sa.TextClause):

@@ -180,6 +180,8 @@ class ExpressionCompiler(ParameterCompiler):
     def visit_custom_op_binary(self, element: Any, operator: Any, **options: Any) -> Any:
         name, left, right = analysis.operator_name(element.operator), element.left, element.right
         negation = "NOT " if name.startswith("not") else ""
+        if (negated := analysis.operand_of_bare_not(left)) is not None:
+            return self._within_not(element, negated, options)
         if isinstance(unwrap(right), sa.CollectionAggregate):
             kinds.refuse("ANY or ALL", "use in_() or not_in()")
         if like := _LIKE.fullmatch(name):
@@ -199,6 +201,16 @@ class ExpressionCompiler(ParameterCompiler):
         if name in _MIRRORED and (name not in ("=", "!=") or kind_of(left) not in kinds.JSON):
             return self._compare(left, name, right, options)
         return self._visit_as_call(element, operator, **options)
+
+    def _within_not(self, binary: Any, left: Any, options: Options) -> str:
+        """PostgreSQL reads NOT a IS NULL as NOT (a IS NULL). The SQL of an empty list has a fixed result, though."""
+        inner = binary._clone()
+        inner.left = left
+        sql = f"(NOT ({self.visit_custom_op_binary(inner, _TRANSLATED, **options)}))"
+        if not getattr(binary.right, "expanding", False):
+            return sql
+        if_empty = int(binary.operator is operators.not_in_op)
+        return f"iif((NULL IN {self.as_set(binary.right, options)}) IS NULL, {sql}, {if_empty})"
 
     def _compare(self, left: Any, sign: str, right: Any, options: Options) -> str:
         """Leaves a column as it is where possible, so that its index applies."""
