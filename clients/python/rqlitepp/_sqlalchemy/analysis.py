@@ -42,16 +42,15 @@ _WRAPPERS = {
 _MODIFIERS = {"over": "element", "funcfilter": "func", "aggregateorderby": "element", "aggregate_order_by": "target"}
 
 
-def unwrap(element: Any) -> Any:
-    while element.__visit_name__ in _WRAPPERS:
+def unwrap(element: Any, stop_at: str = "") -> Any:
+    while element.__visit_name__ in _WRAPPERS and element.__visit_name__ != stop_at:
         element = getattr(element, _WRAPPERS[element.__visit_name__])
     return element
 
 
 def operand_of_bare_not(element: Any) -> Any:
     """The operand of a NOT that SQLAlchemy renders without parentheses, or None."""
-    while element.__visit_name__ in _WRAPPERS and element.__visit_name__ != "grouping":
-        element = getattr(element, _WRAPPERS[element.__visit_name__])
+    element = unwrap(element, stop_at="grouping")
     is_bare = isinstance(element, elements.AsBoolean) and element.operator is operators.is_false
     return element.element if is_bare else None
 

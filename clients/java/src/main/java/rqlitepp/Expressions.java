@@ -38,8 +38,9 @@ final class Expressions {
             Pattern.compile("(?<=^|[k&])(?<!B[^&]{1,20}&)[nasTDC](k?=|k?B[nasTDC]&)[nasTDC](?![x+*=])");
     private static final Pattern TIME_ARITHMETIC = Pattern.compile("[TDC][+*]|[+*][TDC]");
     /** Operators that have the letter n or x. Where an operand is due, SQLite takes those words for names. */
-    private static final Pattern SYMBOL_OPERATOR = Pattern.compile("[.%|&~]|<<|>>|->>?");
-    private static final Pattern WORD_OPERATOR = Pattern.compile("IS|LIKE|GLOB|REGEXP|MATCH|ESCAPE|COLLATE");
+    private static final Set<String> SYMBOL_OPERATORS = Set.of("%", "|", "&", "~", "<<", ">>", "->", "->>");
+    private static final Set<String> WORD_OPERATORS =
+            Set.of("IS", "LIKE", "GLOB", "REGEXP", "MATCH", "ESCAPE", "COLLATE");
     private static final int CHARACTERS_MAX = 500_000;
     private static final String CLOCK = " rtrim(rtrim(strftime('%s%%H:%%M:%%f', %s), '0'), '.')";
     private static final Map<String, Character> FUNCTIONS =
@@ -95,7 +96,7 @@ final class Expressions {
         String previous = "";
         String closing = "";
         boolean assigns = false;
-        boolean followsOperand = false; // otherwise, END is a column
+        boolean followsOperand = false; // within a CASE; otherwise, END is a column
         while (closing.isEmpty() && token.find()) {
             if (token.group(1) == null && token.group(2) == null) { // a comment
                 continue;
@@ -106,7 +107,7 @@ final class Expressions {
             assigns = word.equals("SET") || assigns && !word.equals("WHERE") && !word.equals("RETURNING");
             if (head.equals("CAST") && previous.equals("AS") && word.matches("DATE|(DATE)?TIME.*")) {
                 throw refusal("a cast to " + word, "SQLite would keep only the first number");
-            } else if (word.equals(")") || head.equals("CASE") && word.equals("END") && followsOperand) {
+            } else if (word.equals(")") || word.equals("END") && followsOperand) {
                 closing = space + token.group();
             } else if (word.equals("CASE") && !previous.equals(".")) {
                 parts.add(readGroup(word, space + token.group()));
@@ -115,9 +116,9 @@ final class Expressions {
                 add(parts, previous, word, word.equals("(") ? readGroup(previous, space + word)
                         : single(space, previous, word, assigns));
             }
-            if (!word.equals("NOT")) {
-                followsOperand = lastKinds(parts, 1).matches("[nasTDCx]") && !SYMBOL_OPERATOR.matcher(word).matches()
-                        && !(followsOperand && WORD_OPERATOR.matcher(word).matches());
+            if (head.equals("CASE") && !word.equals("NOT")) {
+                followsOperand = lastKinds(parts, 1).matches("[nasTDCx]") && !word.equals(".")
+                        && !SYMBOL_OPERATORS.contains(word) && !(followsOperand && WORD_OPERATORS.contains(word));
             }
             previous = previous.equals(".") ? "" : word; // a qualified name is no keyword
         }
@@ -189,8 +190,8 @@ final class Expressions {
             case "NOT", "FROM" -> previous.matches("IS|DISTINCT") ? 'S' : 'k';
             case "SELECT", "DISTINCT", "ALL", "ON", "WHERE", "BY", "HAVING", "VALUES", "RETURNING", "WHEN", "THEN",
                     "ELSE", "OR" -> 'k';
-            case "%", "|", "&", "~", "<<", ">>", "->", "->>", "COLLATE", "OVER", "FILTER" -> 'x';
-            default -> 'n';
+            case "COLLATE", "OVER", "FILTER" -> 'x';
+            default -> SYMBOL_OPERATORS.contains(word) ? 'x' : 'n';
         };
         if (ENCODINGS.containsKey(kind)) {
             isChanged = true;
